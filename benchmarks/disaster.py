@@ -17,8 +17,8 @@ from pathlib import Path
 from rich.console import Console
 
 from tests.support.paths import ROOT
-from tests.support.replica.disaster import Outcome, Sale, a_sale
-from tests.support.replica.storage import S3, an_s3_server
+from tests.support.replica.disaster import Outcome, Sale, replicated_sale
+from tests.support.replica.storage import S3, running_s3_server
 from veltrix.app.process import run_on_fast_loop
 
 PARTS = ("steady", "rush", "outage", "large", "cpu")
@@ -32,14 +32,14 @@ async def new_sale(s3: S3 | None) -> AsyncIterator[Sale]:
     with tempfile.TemporaryDirectory(prefix="disaster-") as name:
         settings = s3.settings(Path(name).name) if s3 else {}
         settings["PYTHONPATH"] = str(ROOT / "src")  # new processes, instead of the tests' preloaded ones
-        async with a_sale(Path(name), settings) as sale:
+        async with replicated_sale(Path(name), settings) as sale:
             if s3:
-                await sale.machine.replicated()
+                await sale.machine.wait_until_replicated()
             yield sale
 
 
 async def rush(sale: Sale, orders: int) -> None:
-    await asyncio.gather(*(sale.buyer(orders // RUSHING, pays=False) for _ in range(RUSHING)))
+    await asyncio.gather(*(sale.run_buyer(orders // RUSHING, pays=False) for _ in range(RUSHING)))
 
 
 async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
@@ -48,13 +48,15 @@ async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
             await rush(sale, sizes.orders)
         if part == "outage":
             s3.is_away = True
-            await asyncio.gather(*(sale.buyer(sizes.away, pays=pays, every_s=1) for pays in (False, True)))
+            await asyncio.gather(
+                *(sale.run_buyer(sizes.away, pays=pays, every_s=1) for pays in (False, True))
+            )
             s3.is_away, back_s = False, time.monotonic()
-            await sale.machine.replicated()
+            await sale.machine.wait_until_replicated()
             say(f"outage: caught up within {time.monotonic() - back_s:.1f} s, after {sizes.away} s away")
-        crowd = sale.crowd(ORDERS_PER_S, RUSHING if part == "rush" else 0)
+        crowd = sale.start_buyers(ORDERS_PER_S, RUSHING if part == "rush" else 0)
         await asyncio.sleep(random.uniform(4, 8))
-        return await sale.survive(crowd)
+        return await sale.destroy_and_restore(crowd)
 
 
 def cpu_s(sale: Sale) -> float:
@@ -81,7 +83,7 @@ async def compare_cpu(s3: S3, sizes: argparse.Namespace) -> None:
 
 async def measure(sizes: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory(prefix="disaster-") as name:
-        async with an_s3_server(Path(name)) as s3:
+        async with running_s3_server(Path(name)) as s3:
             for part in sizes.parts:
                 if part == "cpu":
                     await compare_cpu(s3, sizes)

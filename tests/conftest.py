@@ -49,7 +49,7 @@ pytest_plugins = [
 
 TESTS = Path(__file__).parent
 
-said: list[str] = []
+recorded_properties: list[str] = []
 """Values that tests recorded with `record_property`, printed at the end of the output."""
 seconds_by_folder: dict[str, float] = defaultdict(float)
 tests_by_folder: dict[str, int] = defaultdict(int)
@@ -73,7 +73,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture(autouse=True)
-def same_logging():
+def restore_logging():
     """Restores the loggers after each test, because commands that run inside one configure them."""
     state = logs._State.level, logs._State.sink
     root = logging.getLogger()
@@ -106,7 +106,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     deselected = {item for item in items if not _belongs_to_its_suite(item)}
     if not config.getoption("--full"):
-        deselected |= set(_left_out([item for item in items if item not in deselected]))
+        deselected |= set(_redundant_cases([item for item in items if item not in deselected]))
     config.hook.pytest_deselected(items=[*deselected])
     items[:] = [item for item in items if item not in deselected]
     allowed_s: dict[Path, float] = defaultdict(float)
@@ -130,7 +130,7 @@ def _belongs_to_its_suite(item: pytest.Function) -> bool:
     return needs_engine == item.path.is_relative_to(TESTS / "system")
 
 
-def _left_out(items: list[pytest.Item]) -> Iterator[pytest.Item]:
+def _redundant_cases(items: list[pytest.Item]) -> Iterator[pytest.Item]:
     """Yield all but the first selected case of each test marked `alike`."""
     seen_tests = set()
     for item in items:
@@ -156,7 +156,7 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     seconds_by_folder[folder] += report.duration
     if report.when == "call":
         tests_by_folder[folder] += 1
-        said.extend(f"{name}: {value}" for name, value in report.user_properties)
+        recorded_properties.extend(f"{name}: {value}" for name, value in report.user_properties)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
@@ -164,5 +164,5 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     terminalreporter.section("time by folder")
     for folder, seconds in sorted(seconds_by_folder.items(), key=lambda entry: -entry[1]):
         terminalreporter.write_line(f"{folder:<24} {tests_by_folder[folder]:>5} tests {seconds:>8.1f} s")
-    for line in said:
+    for line in recorded_properties:
         terminalreporter.write_line(line)

@@ -28,7 +28,7 @@ class Fault(StrEnum):
 
 
 @dataclass
-class Asked:
+class ProviderRequest:
     """A received request. `key` is the idempotency key, `sent` the fields, and `port` the client's port."""
 
     method: str
@@ -80,7 +80,7 @@ class Refund:
 
 
 @dataclass
-class Moved:
+class BalanceTransaction:
     """A change of the account's balance. `page` is the related payment.
 
     `amount` is in the provider's units of the account's currency, excludes the fee, and is negative for
@@ -151,10 +151,10 @@ class Double:
         self.lock = threading.RLock()
         self._per_second = per_second
         self._per_endpoint = per_endpoint
-        self._lately = defaultdict(deque)
-        self._answers = {}
+        self._request_times = defaultdict(deque)
+        self._responses_by_key = {}
         self._created_s = {}
-        self._slow = []
+        self._delayed_requests = []
         self._numbers = count(1)
         self.url = "http://provider.invalid"
         if listening:
@@ -200,19 +200,19 @@ class Double:
     def finish(self):
         """Process the requests that `Fault.SLOW` delayed."""
         with self.lock:
-            for request in self._slow:
-                self._answers[request.key] = request.sent, self._done(request)
-            self._slow.clear()
+            for request in self._delayed_requests:
+                self._responses_by_key[request.key] = request.sent, self._process(request)
+            self._delayed_requests.clear()
 
     def forget_keys(self):
         """Expire all idempotency keys, as a real provider does after some hours."""
         with self.lock:
-            self._answers.clear()
+            self._responses_by_key.clear()
 
     def move(self, kind, amount, fee=0, page=None, refund=None):
         """Record a balance transaction."""
         self.moved.append(
-            Moved(
+            BalanceTransaction(
                 self.new_id("txn_"), kind, self.converted(amount), fee, page, refund, at_s=int(self.now_s())
             )
         )
@@ -220,7 +220,7 @@ class Double:
     def transactions(self):
         """Return all balance transactions, including payouts, oldest first."""
         payouts = [
-            Moved(f"txn_{payout.id[3:]}", "payout", -payout.amount, 0, at_s=payout.at_s)
+            BalanceTransaction(f"txn_{payout.id[3:]}", "payout", -payout.amount, 0, at_s=payout.at_s)
             for payout in self.payouts
         ]
         return sorted([*self.moved, *payouts], key=lambda transaction: transaction.id)
@@ -298,39 +298,42 @@ class Double:
         """Return the (status, body) for a request, or None if the response is lost."""
         with self.lock:
             self.asked.append(request)
-            if self._is_too_many(request):
+            if self._is_rate_limited(request):
                 self.refused_as_too_many += 1
                 return 429, {}
-            if request.key in self._answers:
-                sent, response = self._answers[request.key]
+            if request.key in self._responses_by_key:
+                sent, response = self._responses_by_key[request.key]
                 return response if sent == request.sent else (400, {"error": {"code": "idempotency_error"}})
             fault = self.faults.popleft() if self.faults and request.method != "GET" else None
             if fault is Fault.BUSY:
                 return 429, {}
             if fault is Fault.SLOW:
-                self._slow.append(request)
-                self._answers[request.key] = request.sent, (409, {})
+                self._delayed_requests.append(request)
+                self._responses_by_key[request.key] = request.sent, (409, {})
                 return None
             self.on_step(request, "before")
-            response = self._done(request)
+            response = self._process(request)
             self.on_step(request, "after")
             if fault is Fault.FAILED:
                 response = 500, {}
             if request.key and response[0] != 400:  # a refused request may be corrected
-                self._answers[request.key] = request.sent, response
+                self._responses_by_key[request.key] = request.sent, response
             return None if fault is Fault.LOST else response
 
-    def _done(self, request):
+    def _process(self, request):
         try:
             return 200, self.do(request)
         except Refused as refused:
             return refused.args
 
-    def _is_too_many(self, request):
+    def _is_rate_limited(self, request):
         """Return whether the request exceeds the total or per-endpoint limit per second."""
         now_s = time.monotonic()
         endpoint = request.method + re.sub(r"\d{8}", "", request.path)
-        windows = (self._lately["total"], self._per_second), (self._lately[endpoint], self._per_endpoint)
+        windows = (
+            (self._request_times["total"], self._per_second),
+            (self._request_times[endpoint], self._per_endpoint),
+        )
         for timestamps, limit in windows:
             while timestamps and timestamps[0] <= now_s - 1:
                 timestamps.popleft()
@@ -346,7 +349,7 @@ def _parse(method, target, headers, body, port=0):
     sent = dict(parse_qsl(url.query))
     sent |= json.loads(body) if is_json and body else dict(parse_qsl(body.decode()))
     secret = headers.get("authorization", "").removeprefix("Bearer ")
-    return Asked(method, url.path, secret, headers.get("idempotency-key", ""), sent, port)
+    return ProviderRequest(method, url.path, secret, headers.get("idempotency-key", ""), sent, port)
 
 
 def _handler(double):

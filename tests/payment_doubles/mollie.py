@@ -104,12 +104,12 @@ class MollieDouble(Double):
 
     def sell_in_other_shop(self, metadata):
         with self.lock:
-            self.pay(self._open(_OTHER_SHOP | {"metadata": metadata}).id)
+            self.pay(self._create_payment(_OTHER_SHOP | {"metadata": metadata}).id)
 
     def pay(self, payment, method="creditcard"):
         """Pay on the checkout page. Return False if the payment is no longer open."""
         with self.lock:
-            page = self._found(payment)
+            page = self._get_payment(payment)
             if page.state != "open":
                 return False
             page.state, page.method = "paid", method
@@ -120,7 +120,7 @@ class MollieDouble(Double):
                     Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,
                     page,
                 )
-            self._tell(page)
+            self._send_webhook(page)
             return True
 
     def dispute(self, payment):
@@ -128,7 +128,7 @@ class MollieDouble(Double):
         with self.lock:
             self.payments[payment].disputed, self.payments[payment].dispute_status = True, "lost"
             self.move("dispute", -_value(self.payments[payment]), 0, self.payments[payment])
-            self._tell(self.payments[payment])
+            self._send_webhook(self.payments[payment])
 
     def win_dispute(self, payment):
         """The chargeback is reversed."""
@@ -136,7 +136,7 @@ class MollieDouble(Double):
             page = self.payments[payment]
             page.disputed, page.dispute_status = False, "won"
             self.move("dispute_reversal", _value(page), 0, page)
-            self._tell(page)
+            self._send_webhook(page)
 
     def units(self, amount_minor):
         return Decimal(amount_minor).scaleb(-2)
@@ -148,7 +148,7 @@ class MollieDouble(Double):
             value = Decimal(amount_minor).scaleb(-DIGITS[page.sent["amount"]["currency"]])
             self._refund(page, {"amount": {"value": value}, "metadata": "goodwill"})
             if self.has_balance:  # Mollie reports a refund only once it is processed
-                self._tell(page)
+                self._send_webhook(page)
 
     def settle_refund(self, refund, state):
         """Set the final state of a refund, as Mollie does days later."""
@@ -160,14 +160,14 @@ class MollieDouble(Double):
                             self.move("refund_failure", candidate.amount, 0, page, candidate)
                         candidate.state = "refunded" if state == "succeeded" else state
                         if state != "canceled":
-                            self._tell(page)
+                            self._send_webhook(page)
 
     def do(self, request):
         """Answer a request."""
         if request.secret == BOOKS_KEY and request.steps in (["payments"], ["refunds"]):
             if f"{request.steps[0]}.read" not in self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
-            return self._listed(request.steps[0], [], request, None)
+            return self._list_response(request.steps[0], [], request, None)
         if request.secret != (BOOKS_KEY if request.steps[0] in ("settlements", "balances") else self.secret):
             raise Refused(401, {"title": "Unauthorized Request"})
         if request.steps[0] == "balances":
@@ -181,12 +181,12 @@ class MollieDouble(Double):
     def _route(self, request):
         match request.method, *request.steps:
             case "POST", "payments":
-                return self._payment(self._open(request.sent))
+                return self._payment(self._create_payment(request.sent))
             case "GET", "payments":
-                pages = [Payment("tr_other", _OTHER_SHOP, "expired"), *map(self._found, self.payments)]
-                return self._listed("payments", pages, request, self._payment)
+                pages = [Payment("tr_other", _OTHER_SHOP, "expired"), *map(self._get_payment, self.payments)]
+                return self._list_response("payments", pages, request, self._payment)
             case "GET", "settlements":
-                return self._listed("settlements", self.payouts, request, self._settlement)
+                return self._list_response("settlements", self.payouts, request, self._settlement)
             case "GET", "settlements", payout if payout in {known.id for known in self.payouts}:
                 return next(self._settlement(known) for known in self.payouts if known.id == payout)
             case "GET", "settlements", payout, part:
@@ -196,27 +196,27 @@ class MollieDouble(Double):
                     for transaction in self.moved
                     if (transaction.payout, transaction.kind) == (payout, kind)
                 ]
-                return self._listed(part, transactions, request, self._settled)
+                return self._list_response(part, transactions, request, self._settlement_item)
             case "GET", "payments", payment:
-                return self._payment(self._found(payment))
+                return self._payment(self._get_payment(payment))
             case "DELETE", "payments", payment:
-                stored = self._found(payment)
+                stored = self._get_payment(payment)
                 if not self._is_cancelable(stored):
                     raise Refused(422, {"title": "Unprocessable Entity"})
                 stored.state = "canceled"
                 return self._payment(stored)
             case "POST", "payments", payment, "refunds":
-                page = self._found(payment)
+                page = self._get_payment(payment)
                 self._refuse_duplicate(page, Decimal(request.sent["amount"]["value"]))
-                body = self._shown_refund(page, self._refund(page, request.sent))
+                body = self._refund_object(page, self._refund(page, request.sent))
                 return body | {"_links": self._links("self", "payment", "documentation")}
             case "GET", "payments", payment, "refunds":
-                page = self._found(payment)
-                return self._listed(
-                    "refunds", page.refunds, request, lambda refund: self._shown_refund(page, refund)
+                page = self._get_payment(payment)
+                return self._list_response(
+                    "refunds", page.refunds, request, lambda refund: self._refund_object(page, refund)
                 )
             case "DELETE", "payments", payment, "refunds", refund_id:
-                return self._cancel_refund(self._found(payment), refund_id)
+                return self._cancel_refund(self._get_payment(payment), refund_id)
             case "GET", "profiles", "me":
                 links = {"dashboard": self._link(f"/dashboard/org_{self.account_id}/settings/profiles/pfl_1")}
                 return _PROFILE | {"id": "pfl_1", "mode": self.mode, "_links": links}
@@ -229,7 +229,9 @@ class MollieDouble(Double):
             "the token reads the other mode's balance"
         )
         if request.steps[-1] == "transactions":
-            return self._listed("balance_transactions", self.transactions(), request, self._transaction)
+            return self._list_response(
+                "balance_transactions", self.transactions(), request, self._transaction
+            )
         return {
             "resource": "balance",
             "id": "bal_1",
@@ -267,7 +269,7 @@ class MollieDouble(Double):
         refund.state = "canceled"
         return {}
 
-    def _open(self, sent):
+    def _create_payment(self, sent):
         amount = sent["amount"]
         if len(amount["value"].partition(".")[2]) != DIGITS.get(amount["currency"]):
             raise Refused(422, {"field": "amount"})
@@ -279,14 +281,14 @@ class MollieDouble(Double):
         self.payments[payment.id], self._created_s[payment.id] = payment, self.now_s()
         return payment
 
-    def _found(self, payment):
+    def _get_payment(self, payment):
         if payment not in self.payments:
             raise Refused(404, {"title": "Not Found"})
         page = self.payments[payment]
         open_s = 60 * max(OPEN_MINUTES.get(method, 15) for method in self.methods(page))
         if page.state == "open" and self._age_s(page) >= open_s:
             page.state = "expired"
-            self._tell(page)
+            self._send_webhook(page)
         return page
 
     def _age_s(self, item):
@@ -314,7 +316,7 @@ class MollieDouble(Double):
         self._created_s[refund.id] = self.now_s()
         return refund
 
-    def _listed(self, name, items, request, serialize):
+    def _list_response(self, name, items, request, serialize):
         """Return one page of a list, with a link to the next page."""
         page, remaining = self.part(items, request.sent.get("from"), after=False)
         following = self._link(f"{request.path}?from={remaining[0].id}&limit=250") if remaining else None
@@ -344,7 +346,7 @@ class MollieDouble(Double):
             "periods": {"2030": {"3": {"costs": costs}}},
         }
 
-    def _settled(self, transaction):
+    def _settlement_item(self, transaction):
         """A payment, a refund or a chargeback of a settlement."""
         currency = transaction.page.sent["amount"]["currency"]
         amount = _money(
@@ -355,7 +357,7 @@ class MollieDouble(Double):
         if transaction.kind == "charge":
             body = self._payment(transaction.page) | body
         elif transaction.kind == "refund":
-            body = self._shown_refund(transaction.page, transaction.refund) | body | {"status": "refunded"}
+            body = self._refund_object(transaction.page, transaction.refund) | body | {"status": "refunded"}
         else:
             links = self._links("self", "payment")
             body |= {"resource": "chargeback", "paymentId": transaction.page.id, "_links": links}
@@ -385,7 +387,7 @@ class MollieDouble(Double):
         }
         return body | ({"amountChargedBack": page.sent["amount"]} if page.disputed else {})
 
-    def _shown_refund(self, page, refund):
+    def _refund_object(self, page, refund):
         return {
             "resource": "refund",
             "id": refund.id,
@@ -399,7 +401,7 @@ class MollieDouble(Double):
             "_links": self._links("self", "payment"),
         }
 
-    def _tell(self, page):
+    def _send_webhook(self, page):
         if "webhookUrl" in page.sent:
             headers = {"content-type": "application/x-www-form-urlencoded"}
             query = urlsplit(page.sent["webhookUrl"]).query

@@ -79,12 +79,12 @@ class StripeDouble(Double):
     def pay(self, session):
         """Pay on the checkout page. Return False if the session is no longer open."""
         with self.lock:
-            page = self._found(session)
+            page = self._get_session(session)
             if page.state != "open":
                 return False
             page.state = "complete"
             self.move("charge", _amount(page), _amount(page) // 50, page)
-            self._tell("checkout.session.completed", self._session(page))
+            self._send_webhook("checkout.session.completed", self._session(page))
             return True
 
     def dispute(self, session):
@@ -94,13 +94,17 @@ class StripeDouble(Double):
             self.payments[session].dispute_status = "needs_response"
             self.payments[session].respond_by_s = round(self.now_s()) + DISPUTE_RESPONSE_S
             self.move("dispute", -_amount(self.payments[session]), DISPUTE_FEE, self.payments[session])
-            self._tell("charge.dispute.created", {"object": "dispute", "payment_intent": f"pi_{session}"})
+            self._send_webhook(
+                "charge.dispute.created", {"object": "dispute", "payment_intent": f"pi_{session}"}
+            )
 
     def set_dispute_status(self, session, status):
         """Change a dispute's status without moving money, as in an inquiry."""
         with self.lock:
             self.payments[session].disputed, self.payments[session].dispute_status = True, status
-            self._tell("charge.dispute.updated", {"object": "dispute", "payment_intent": f"pi_{session}"})
+            self._send_webhook(
+                "charge.dispute.updated", {"object": "dispute", "payment_intent": f"pi_{session}"}
+            )
 
     def units(self, amount_minor):
         return amount_minor
@@ -109,21 +113,25 @@ class StripeDouble(Double):
         """The bank keeps the money."""
         with self.lock:
             self.payments[session].dispute_status = "lost"
-            self._tell("charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"})
+            self._send_webhook(
+                "charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"}
+            )
 
     def win_dispute(self, session):
         """The bank returns the money."""
         with self.lock:
             self.payments[session].dispute_status = "won"
             self.move("dispute_reversal", _amount(self.payments[session]), 0, self.payments[session])
-            self._tell("charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"})
+            self._send_webhook(
+                "charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"}
+            )
 
     def refund_in_dashboard(self, session, amount):
         """The organizer refunds at Stripe."""
         with self.lock:
             page = self.payments[session]
-            self._tell("refund.created", self._refund_object(self.add_refund(page, amount, {})))
-            self._tell("charge.refunded", self._intent(page, whole=False) | {"object": "charge"})
+            self._send_webhook("refund.created", self._refund_object(self.add_refund(page, amount, {})))
+            self._send_webhook("charge.refunded", self._intent(page, whole=False) | {"object": "charge"})
 
     def settle_refund(self, refund, state):
         """Set the final state of a refund, as Stripe does days later."""
@@ -137,7 +145,7 @@ class StripeDouble(Double):
             if state == "failed" and stored.state != "queued":
                 self.move("refund_failure", stored.amount, refund=stored)
             stored.state = state
-            self._tell("refund.updated", self._refund_object(stored))
+            self._send_webhook("refund.updated", self._refund_object(stored))
 
     def do(self, request):
         """Answer a request."""
@@ -151,7 +159,7 @@ class StripeDouble(Double):
             raise _forbidden(request, "rak_balance_read")
         match request.method, *request.steps:
             case "POST", "checkout", "sessions":
-                return self._session(self._open(request.sent))
+                return self._session(self._create_session(request.sent))
             case "GET", "checkout", "sessions":
                 page, remaining = self.part(
                     self.payments.values(), request.sent.get("starting_after"), after=True
@@ -159,9 +167,9 @@ class StripeDouble(Double):
                 sessions = [self._session(item, whole="expand[]" in request.sent) for item in page]
                 return {"data": sessions, "has_more": bool(remaining)}
             case "GET", "checkout", "sessions", session:
-                return self._session(self._found(session), whole="expand[]" in request.sent)
+                return self._session(self._get_session(session), whole="expand[]" in request.sent)
             case "POST", "checkout", "sessions", session, "expire":
-                stored = self._found(session)
+                stored = self._get_session(session)
                 if stored.state != "open":
                     raise Refused(400, {"error": {"param": "session"}})
                 stored.state = "expired"
@@ -170,7 +178,9 @@ class StripeDouble(Double):
                 return self._refund_object(self._refund(request.sent))
             case "GET", "refunds":
                 pages = (
-                    [self._of(request.sent)] if "payment_intent" in request.sent else self.payments.values()
+                    [self._session_of_intent(request.sent)]
+                    if "payment_intent" in request.sent
+                    else self.payments.values()
                 )
                 refunds = [refund for page in pages for refund in page.refunds]
                 listed, remaining = self.part(refunds, request.sent.get("starting_after"), after=True)
@@ -179,10 +189,14 @@ class StripeDouble(Double):
                     "has_more": bool(remaining),
                 }
             case "GET", "payment_intents", intent:
-                return self._intent(self._found(intent.removeprefix("pi_")), whole=False)
+                return self._intent(self._get_session(intent.removeprefix("pi_")), whole=False)
             case "GET", "account":
                 return {"id": self.account_id, "business_profile": {"name": "Acme"}}
-        return self._webhooks(request) if request.steps == ["webhook_endpoints"] else self._books(request)
+        return (
+            self._webhooks(request)
+            if request.steps == ["webhook_endpoints"]
+            else self._handle_accounting(request)
+        )
 
     def _webhooks(self, request):
         if request.method == "POST":
@@ -200,7 +214,7 @@ class StripeDouble(Double):
             endpoint | {"secret": self.signing_secret} if request.method == "POST" else {"data": [endpoint]}
         )
 
-    def _books(self, request):
+    def _handle_accounting(self, request):
         """Answer a request about payouts and disputes."""
         match request.method, *request.steps:
             case "GET", "payment_intents" | "charges":
@@ -238,13 +252,13 @@ class StripeDouble(Double):
                 }
             case "GET", "disputes":
                 return {
-                    "data": [self._dispute(self._of(request.sent))]
+                    "data": [self._dispute(self._session_of_intent(request.sent))]
                     if "payment_intent" in request.sent
                     else []
                 }
         raise Refused(404, {"error": {"code": "resource_missing"}})
 
-    def _open(self, sent):
+    def _create_session(self, sent):
         """Create a session, after validating its parameters as Stripe does."""
         amount = int(sent["line_items[0][price_data][unit_amount]"])
         currency, left_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
@@ -263,7 +277,7 @@ class StripeDouble(Double):
         self.payments[payment.id] = payment
         return payment
 
-    def _found(self, session):
+    def _get_session(self, session):
         if session not in self.payments:
             raise Refused(404, {"error": {"code": "resource_missing"}})
         page = self.payments[session]
@@ -271,11 +285,11 @@ class StripeDouble(Double):
             page.state = "expired"
         return page
 
-    def _of(self, sent):
-        return self._found(sent["payment_intent"].removeprefix("pi_"))
+    def _session_of_intent(self, sent):
+        return self._get_session(sent["payment_intent"].removeprefix("pi_"))
 
     def _refund(self, sent):
-        page, amount = self._of(sent), int(sent["amount"])
+        page, amount = self._session_of_intent(sent), int(sent["amount"])
         if page.state != "complete" or page.refunded + amount > _amount(page):
             raise Refused(400, {"error": {"code": "charge_already_refunded"}})
         metadata = {name: sent[f"metadata[{name}]"] for name in ("payment", "refund")}
@@ -383,7 +397,7 @@ class StripeDouble(Double):
             "latest_charge": charge if whole else "ch_1",
         }
 
-    def _tell(self, kind, subject):
+    def _send_webhook(self, kind, subject):
         body = json.dumps({"type": kind, "data": {"object": subject}}).encode()
         self.happened((self.endpoint, {"stripe-signature": self.signature(body)}, body))
 

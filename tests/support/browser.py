@@ -42,7 +42,7 @@ KEYS = {
     "ArrowLeft": (37, ""),
 }
 """Code and text of the keys that `press` knows."""
-_NAMED = """(kinds, name, group) => {
+_FIND_BY_LABEL = """(kinds, name, group) => {
   const text = (node) => node?.textContent.trim().split("\\n")[0];
   const top = document.querySelector(":popover-open, dialog[open]") ?? document;
   const groups = [...top.querySelectorAll("fieldset, form, section")];
@@ -110,7 +110,7 @@ _DAMAGED_TEXT = """document.fonts.ready.then(() => {
   return [...faults];
 })"""
 _CLOSING_S = 10
-_READ = 1 << 20
+_READ_BYTES = 1 << 20
 _INTERRUPTIONS_MAX = 5
 _START = """
 import os, sys
@@ -129,30 +129,30 @@ class Interrupted(Exception):
 
 
 @dataclass
-class Running:
+class BrowserProcess:
     """A browser's process, and its pipe, which its tabs share."""
 
     process: subprocess.Popen[bytes]
-    to: int
-    back: int
+    write_fd: int
+    read_fd: int
     _number: int = 0
     _buffer: bytes = b""
 
     def send(self, message: dict[str, Any]) -> int:
         """Send a message and return its id."""
         self._number += 1
-        os.write(self.to, json.dumps(message | {"id": self._number}).encode() + b"\0")
+        os.write(self.write_fd, json.dumps(message | {"id": self._number}).encode() + b"\0")
         return self._number
 
     def has_message(self, within_s: float) -> bool:
         poller = select.poll()
-        poller.register(self.back, select.POLLIN)
+        poller.register(self.read_fd, select.POLLIN)
         return bool(self._buffer or poller.poll(within_s * 1000))
 
     def receive(self) -> dict[str, Any]:
         """Wait for the next message."""
         while b"\0" not in self._buffer:
-            chunk = os.read(self.back, _READ)
+            chunk = os.read(self.read_fd, _READ_BYTES)
             assert chunk, "the browser has ended"
             self._buffer += chunk
         text, _, self._buffer = self._buffer.partition(b"\0")
@@ -164,7 +164,7 @@ class Browser:
     """One tab, with cookies and storage of its own. Its methods wait for the browser in a thread, so that the
     test's loop can serve the pages."""
 
-    def __init__(self, running: Running) -> None:
+    def __init__(self, running: BrowserProcess) -> None:
         self._running = running
         self._session = ""
         self._workers: dict[str, str] = {}
@@ -172,27 +172,27 @@ class Browser:
         self._events: list[dict[str, Any]] = []
         self.errors: list[str] = []
         """What the pages wrote to the console as errors, and their scripts' exceptions."""
-        self._profile = self._ask("Target.createBrowserContext", {}, None)
-        target = self._ask("Target.createTarget", {"url": "about:blank"} | self._profile, None)["targetId"]
-        self._session = self._ask("Target.attachToTarget", {"targetId": target, "flatten": True}, None)[
+        self._profile = self._call("Target.createBrowserContext", {}, None)
+        target = self._call("Target.createTarget", {"url": "about:blank"} | self._profile, None)["targetId"]
+        self._session = self._call("Target.attachToTarget", {"targetId": target, "flatten": True}, None)[
             "sessionId"
         ]
         for domain in ("Page", "Runtime", "Log", "Network"):
-            self._ask(f"{domain}.enable", {})
-        self._ask("Emulation.setFocusEmulationEnabled", {"enabled": True})
-        self._ask("Page.setLifecycleEventsEnabled", {"enabled": True})
+            self._call(f"{domain}.enable", {})
+        self._call("Emulation.setFocusEmulationEnabled", {"enabled": True})
+        self._call("Page.setLifecycleEventsEnabled", {"enabled": True})
 
-    async def look(self, *, width: int, dark: bool, language: str = "", height: int = 900) -> None:
+    async def emulate(self, *, width: int, dark: bool, language: str = "", height: int = 900) -> None:
         """Emulate a window size, a colour scheme and, optionally, a preferred language."""
         size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
-        await asyncio.to_thread(self._ask, "Emulation.setDeviceMetricsOverride", size)
-        await asyncio.to_thread(self._ask, "Emulation.setEmulatedMedia", {"features": [scheme]})
+        await asyncio.to_thread(self._call, "Emulation.setDeviceMetricsOverride", size)
+        await asyncio.to_thread(self._call, "Emulation.setEmulatedMedia", {"features": [scheme]})
         headers = {"Accept-Language": language} if language else {}
-        await asyncio.to_thread(self._ask, "Network.setExtraHTTPHeaders", {"headers": headers})
+        await asyncio.to_thread(self._call, "Network.setExtraHTTPHeaders", {"headers": headers})
 
-    async def live_in(self, time_zone: str) -> None:
-        await asyncio.to_thread(self._ask, "Emulation.setTimezoneOverride", {"timezoneId": time_zone})
+    async def set_time_zone(self, time_zone: str) -> None:
+        await asyncio.to_thread(self._call, "Emulation.setTimezoneOverride", {"timezoneId": time_zone})
 
     async def shift_clock(self, by_ms: int) -> None:
         """Add `by_ms` to `Date.now`, on this page and the following ones."""
@@ -202,7 +202,7 @@ class Browser:
 
     async def run_on_new_pages(self, source: str) -> None:
         """Run a script before those of each following page."""
-        await asyncio.to_thread(self._ask, "Page.addScriptToEvaluateOnNewDocument", {"source": source})
+        await asyncio.to_thread(self._call, "Page.addScriptToEvaluateOnNewDocument", {"source": source})
 
     async def plug_in_authenticator(self) -> None:
         """Give this tab an authenticator for passkeys, whose owner confirms everything."""
@@ -212,9 +212,9 @@ class Browser:
             "isUserVerified": True,
             "automaticPresenceSimulation": True,
         }
-        await asyncio.to_thread(self._ask, "WebAuthn.enable", {})
+        await asyncio.to_thread(self._call, "WebAuthn.enable", {})
         await asyncio.to_thread(
-            self._ask, "WebAuthn.addVirtualAuthenticator", {"options": kind | capabilities}
+            self._call, "WebAuthn.addVirtualAuthenticator", {"options": kind | capabilities}
         )
 
     async def offline(self, away: bool) -> None:
@@ -223,16 +223,16 @@ class Browser:
 
         def run() -> None:
             tab_session, context = self._session, self._profile["browserContextId"]
-            self._ask("Network.emulateNetworkConditions", conditions)
-            for target in self._ask("Target.getTargets", {}, None)["targetInfos"]:
+            self._call("Network.emulateNetworkConditions", conditions)
+            for target in self._call("Target.getTargets", {}, None)["targetInfos"]:
                 if target["type"] != "service_worker" or target.get("browserContextId") != context:
                     continue
                 target_id, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
                 if target_id not in self._workers:
-                    self._workers[target_id] = self._ask("Target.attachToTarget", worker, None)["sessionId"]
+                    self._workers[target_id] = self._call("Target.attachToTarget", worker, None)["sessionId"]
                 self._session = self._workers[target_id]
-                self._ask("Network.enable", {})
-                self._ask("Network.emulateNetworkConditions", conditions)
+                self._call("Network.enable", {})
+                self._call("Network.emulateNetworkConditions", conditions)
                 self._session = tab_session
 
         await asyncio.to_thread(run)
@@ -243,7 +243,7 @@ class Browser:
         def run() -> None:
             self._events.clear()
             # Match the loader id, because the previous page's load event may arrive late.
-            response = self._ask("Page.navigate", {"url": url})
+            response = self._call("Page.navigate", {"url": url})
             assert "errorText" not in response, (url, response["errorText"])
             self._wait("Page.lifecycleEvent", loaderId=response["loaderId"], name="load")
 
@@ -263,7 +263,7 @@ class Browser:
         """Fill in fields by their labels, in the part of the page with this heading."""
         await self.run(
             f"""for (const [name, value] of Object.entries({json.dumps(fields)})) {{
-              const field = ({_NAMED})("input, select, textarea", name, {json.dumps(group)});
+              const field = ({_FIND_BY_LABEL})("input, select, textarea", name, {json.dumps(group)});
               field.value = value;
               field.dispatchEvent(new Event("change", {{ bubbles: true }}));
             }}"""
@@ -271,7 +271,7 @@ class Browser:
 
     async def focus(self, label: str) -> None:
         """Move the focus to the field with this label."""
-        await self.run(f'({_NAMED})("input, select, textarea", {json.dumps(label)}, "").focus()')
+        await self.run(f'({_FIND_BY_LABEL})("input, select, textarea", {json.dumps(label)}, "").focus()')
 
     async def click(self, name: str, group: str = "") -> None:
         """Click the element with this label, without waiting for a navigation."""
@@ -306,12 +306,12 @@ class Browser:
 
     async def allow_scripts(self, allowed: bool) -> None:
         """Switch the pages' JavaScript on or off. `run` works either way, but timers do not."""
-        await asyncio.to_thread(self._ask, "Emulation.setScriptExecutionDisabled", {"value": not allowed})
+        await asyncio.to_thread(self._call, "Emulation.setScriptExecutionDisabled", {"value": not allowed})
 
     @staticmethod
     def _click(name: str, group: str, kinds: str = "a, button, summary, [type=checkbox]") -> str:
         params = f"{json.dumps(kinds)}, {json.dumps(name)}, {json.dumps(group)}"
-        return f"({_NAMED})({params}).click()"
+        return f"({_FIND_BY_LABEL})({params}).click()"
 
     async def press(self, key: str, *, leaves: bool = False) -> None:
         """Press one of `KEYS`, and wait for the next page if it leads to one."""
@@ -320,8 +320,8 @@ class Browser:
 
         def run() -> None:
             self._events.clear()
-            self._ask("Input.dispatchKeyEvent", sent | {"type": "keyDown", "text": text})
-            self._ask("Input.dispatchKeyEvent", sent | {"type": "keyUp"})
+            self._call("Input.dispatchKeyEvent", sent | {"type": "keyDown", "text": text})
+            self._call("Input.dispatchKeyEvent", sent | {"type": "keyUp"})
             if leaves:
                 self._wait("Page.loadEventFired")
 
@@ -330,7 +330,7 @@ class Browser:
     async def deny(self, permission: str) -> None:
         """Refuse pages a permission, as people do when the browser asks."""
         refused = {"permission": {"name": permission}, "setting": "denied"}
-        await asyncio.to_thread(self._ask, "Browser.setPermission", refused | self._profile, None)
+        await asyncio.to_thread(self._call, "Browser.setPermission", refused | self._profile, None)
 
     def close(self) -> None:
         """Close the tab and its browser context.
@@ -343,7 +343,7 @@ class Browser:
 
     async def type(self, text: str) -> None:
         """Type into the field that has the focus."""
-        await asyncio.to_thread(self._ask, "Input.insertText", {"text": text})
+        await asyncio.to_thread(self._call, "Input.insertText", {"text": text})
 
     async def run(self, script: str) -> Any:
         """Evaluate a script and return its value, awaiting it if it is a promise."""
@@ -352,7 +352,7 @@ class Browser:
     async def picture(self, area: dict[str, float], quality: int) -> bytes:
         """An area of the page (`x`, `y`, `width`, `height`, and the `scale` of the result), as WebP."""
         params = {"format": "webp", "quality": quality, "clip": area}
-        response = await asyncio.to_thread(self._ask, "Page.captureScreenshot", params)
+        response = await asyncio.to_thread(self._call, "Page.captureScreenshot", params)
         return base64.b64decode(response["data"])
 
     async def violations(self) -> list[str]:
@@ -379,7 +379,7 @@ class Browser:
         params = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
         for _ in range(_INTERRUPTIONS_MAX):
             try:
-                response = self._ask("Runtime.evaluate", params)
+                response = self._call("Runtime.evaluate", params)
                 break
             except Interrupted:
                 continue
@@ -388,7 +388,7 @@ class Browser:
         assert "exceptionDetails" not in response, response["exceptionDetails"]
         return response["result"].get("value")
 
-    def _ask(self, method: str, params: dict[str, Any], session: str | None = "") -> dict[str, Any]:
+    def _call(self, method: str, params: dict[str, Any], session: str | None = "") -> dict[str, Any]:
         message = {"method": method, "params": params}
         if session is not None:
             message["sessionId"] = self._session
@@ -433,7 +433,7 @@ def chromium() -> str:
 
 
 @contextmanager
-def _started(directory: Path, *options: str) -> Iterator[Running]:
+def _start_browser(directory: Path, *options: str) -> Iterator[BrowserProcess]:
     program = chromium()
     child_read, send = os.pipe()
     receive, child_write = os.pipe()
@@ -457,7 +457,7 @@ def _started(directory: Path, *options: str) -> Iterator[Running]:
     os.close(child_read)
     os.close(child_write)
     try:
-        yield Running(process, send, receive)
+        yield BrowserProcess(process, send, receive)
     finally:
         process.kill()
         process.wait()
@@ -470,14 +470,14 @@ class _Shared:
 
     def __init__(self) -> None:
         self._stack = ExitStack()
-        self._running: Running | None = None
+        self._running: BrowserProcess | None = None
 
-    def running(self) -> Running:
+    def running(self) -> BrowserProcess:
         """Return the browser process, starting it if necessary."""
         if self._running is None or self._running.process.poll() is not None:
             self.close()
             directory = self._stack.enter_context(directory_for("browser"))
-            self._running = self._stack.enter_context(_started(directory))
+            self._running = self._stack.enter_context(_start_browser(directory))
         return self._running
 
     def close(self) -> None:
@@ -496,7 +496,7 @@ def pytest_unconfigure() -> None:
 @contextmanager
 def browser(directory: Path, *options: str) -> Iterator[Browser]:
     """Open a tab in the shared browser or, if `options` are given, in a new browser in `directory`."""
-    with _started(directory, *options) if options else nullcontext(_SHARED.running()) as running:
+    with _start_browser(directory, *options) if options else nullcontext(_SHARED.running()) as running:
         tab = Browser(running)
         yield tab
         tab.close()

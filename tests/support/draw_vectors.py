@@ -54,7 +54,7 @@ def _case(failure: str = "", weakness: str = "", lines: list[str] = LINES, **cha
     return Case(PROOF | changes, lines, failure.split(), weakness.split())
 
 
-def _fitted(lines: list[str]) -> dict:
+def _with_matching_list(lines: list[str]) -> dict:
     """Return proof fields that match a tampered entry list, as a dishonest operator would publish."""
     return {"lines": lines, "entries": len(lines), "list_hash": sha256(file_of(lines).encode()).hexdigest()}
 
@@ -64,7 +64,7 @@ _NO_BEACON = dict.fromkeys(("chain_hash", "public_key", "round", "signature"))
 _ALONE = _NO_BEACON | {"commitment": VALUES["commitment without a beacon"]}
 CASES = {
     "valid": _case(),
-    "no entries": _case(**_fitted([])),
+    "no entries": _case(**_with_matching_list([])),
     "no beacon": _case(weakness="no_beacon", **_ALONE),
     "given up": _case(weakness="given_up", **_GIVEN_UP),
     "given up early": _case("round", "given_up", **_GIVEN_UP | {"given_up_at": "2023-08-23T16:04:23.999Z"}),
@@ -82,8 +82,8 @@ CASES = {
     "entry dropped": _case("list", lines=LINES[1:]),
     "entry replaced": _case("list", lines=[*LINES[:-1], "f" * 64]),
     "wrong count": _case("list", entries=6),
-    "entry twice": _case("list", **_fitted([LINES[0], *LINES])),
-    "unsorted": _case("list", **_fitted(LINES[::-1])),
+    "entry twice": _case("list", **_with_matching_list([LINES[0], *LINES])),
+    "unsorted": _case("list", **_with_matching_list(LINES[::-1])),
 }
 
 _FIELDS, _LIST, RESULTS = re.findall(r"```\w+\n(.*?)```", _TEXT_2, re.DOTALL)
@@ -103,7 +103,7 @@ def _results(old: str, new: str, original: str = RESULTS) -> dict:
 
 
 def _list(lines: list[str]) -> dict:
-    return _fitted(lines) | {"entries": sum(len(line) >= 64 for line in lines)}
+    return _with_matching_list(lines) | {"entries": sum(len(line) >= 64 for line in lines)}
 
 
 _EMPTY = _list(LINES_2[:2]) | _results(RESULTS, "")

@@ -12,7 +12,7 @@ import httpx
 
 from tests.support.clock import wall_clock
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, under_rules
-from tests.support.house import POLL_S, House, person
+from tests.support.platform import POLL_S, Platform, person
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
@@ -28,29 +28,29 @@ SIGNATURE = "51" * 48
 
 
 @dataclass
-class HouseDraw:
+class PlatformDraw:
     """An open event with a draw. The methods advance the clock and wait for the draw worker.
 
     An entry is the JSON response to registering, with `link` and `registration`.
     """
 
-    house: House
+    platform: Platform
     event: str
     closes_ms: int
 
     async def request(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
         """Send the form. Before closing, the entry is unverified."""
-        response = await self.house.register(self.event, person(name, **overrides))
+        response = await self.platform.register(self.event, person(name, **overrides))
         assert response.status_code == 201, response.text
         return response.json()
 
     async def mail_code(self, entry: dict[str, Any]) -> str:
         stored = await self.stored(entry)
-        return self.house.signer.mail_code(stored.id, stored.holder, stored.person)
+        return self.platform.signer.mail_code(stored.id, stored.holder, stored.person)
 
     async def verify(self, entry: dict[str, Any]) -> httpx.Response:
         path = f"/v1/registrations/{entry['link']}/confirm"
-        return await self.house.public.post(path, json={"mail_code": await self.mail_code(entry)})
+        return await self.platform.public.post(path, json={"mail_code": await self.mail_code(entry)})
 
     async def enter(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
         """Send the form, and confirm the address."""
@@ -60,10 +60,10 @@ class HouseDraw:
         return entry | {"registration": verified.json()["registration"]}
 
     async def stored(self, entry: dict[str, Any]) -> Registration:
-        return await self.house.ledger.registration(entry["registration"]["id"])
+        return await self.platform.ledger.registration(entry["registration"]["id"])
 
     async def stored_event(self) -> Event:
-        return (await self.house.ledger.event(self.event)).event
+        return (await self.platform.ledger.event(self.event)).event
 
     async def fix_list(self) -> Event:
         self.advance_clock(self.closes_ms)
@@ -77,7 +77,7 @@ class HouseDraw:
     async def make_beacon_overdue(self) -> Event:
         """Close, and let the beacon fail until the organizer may give up on it."""
         event = await self.close()
-        self.house.beacon.is_down = True
+        self.platform.beacon.is_down = True
         self.advance_clock(event.draw.give_up_from_ms)
         return event
 
@@ -89,28 +89,32 @@ class HouseDraw:
         return await self._until(lambda event: event.draw_phase(0) is DrawPhase.DONE)
 
     def advance_clock(self, to_ms: int) -> None:
-        wall_clock.advance(max(0, to_ms - self.house.clock.now_ms()))
-        self.house.service.features.draw_worker.rescan()
+        wall_clock.advance(max(0, to_ms - self.platform.clock.now_ms()))
+        self.platform.service.features.draw_worker.rescan()
 
     async def _until(self, condition: Any) -> Event:
         """Wait until the event meets `condition` in the service's cache, which pages read."""
-        cache = self.house.service.base.event_cache
+        cache = self.platform.service.base.event_cache
         async with asyncio.timeout(30):
             while not condition((await cache.find(self.event)).event):  # noqa: ASYNC110 - it has no signal
                 await asyncio.sleep(POLL_S)
         return await self.stored_event()
 
 
-def draw_body(house: House, **terms: Any) -> dict[str, Any]:
+def draw_body(platform: Platform, **terms: Any) -> dict[str, Any]:
     """The field `draw` of an event, for one that closes in ten minutes."""
-    return {"closes_at": rfc3339((house.clock.now_ms() + OPEN_FOR_MS) // 1000 * 1000), **terms}
+    return {"closes_at": rfc3339((platform.clock.now_ms() + OPEN_FOR_MS) // 1000 * 1000), **terms}
 
 
-async def open_draw(house: House, *, beacon: bool = True, payment_days: int = 3, **changes: Any) -> HouseDraw:
+async def open_draw(
+    platform: Platform, *, beacon: bool = True, payment_days: int = 3, **changes: Any
+) -> PlatformDraw:
     """Open an event with a draw and, by default, three seats. `changes` overrides event fields."""
-    await house.adopted()
-    event = await house.open_event(draw=draw_body(house, beacon=beacon, payment_days=payment_days), **changes)
-    return HouseDraw(house, event, (await house.ledger.event(event)).event.spec.draw.closes_ms)
+    await platform.adopted()
+    event = await platform.open_event(
+        draw=draw_body(platform, beacon=beacon, payment_days=payment_days), **changes
+    )
+    return PlatformDraw(platform, event, (await platform.ledger.event(event)).event.spec.draw.closes_ms)
 
 
 def draw_spec(capacity: int = 3, *, beacon: bool = True, **changes: Any) -> EventSpec:

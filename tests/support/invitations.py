@@ -7,11 +7,11 @@ import re
 from contextlib import asynccontextmanager
 from typing import Any
 
-from tests.support.house import person, quick
-from tests.support.messaging.office import Office
-from tests.support.notification.mails import opened
-from tests.support.outages import a_simulated_house
+from tests.support.messaging.office import MessageHarness
+from tests.support.notification.mails import parse_mail
+from tests.support.outages import simulated_platform
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import person, quick
 from veltrix.ports.notification.notices import OPEN, Wanted
 
 ADA, GRACE = "Ada Lovelace <ada@example.org>", "grace@example.org"
@@ -19,9 +19,9 @@ FREE = {"key": "std", "title": "Dinner"}
 PAID = {"categories": [FREE | {"price": {"amount_minor": 6500, "currency": "EUR"}}], **TERMS}
 
 
-class Host(Office):
-    def __init__(self, house: Any, event: str) -> None:
-        super().__init__(house, event)
+class Host(MessageHarness):
+    def __init__(self, platform: Any, event: str) -> None:
+        super().__init__(platform, event)
         self.base = f"/v1/events/{event}"
 
     async def until(self, condition: Any) -> None:
@@ -30,7 +30,7 @@ class Host(Office):
                 await asyncio.sleep(0.5)
 
     async def preview(self, addresses: str = "", **body: Any) -> dict[str, Any]:
-        response = await self.house.organizer.post(
+        response = await self.platform.organizer.post(
             f"{self.base}/invitation-preview", json={"addresses": addresses, **body}
         )
         assert response.status_code == 200, response.text
@@ -38,7 +38,7 @@ class Host(Office):
 
     async def begin(self, addresses: str = "", **body: Any) -> str:
         """Invite people, and return the id of the job."""
-        response = await self.house.organizer.post(
+        response = await self.platform.organizer.post(
             f"{self.base}/invitations", json={"addresses": addresses, **body}
         )
         assert response.status_code == 201, response.text
@@ -46,58 +46,63 @@ class Host(Office):
 
     async def invite(self, addresses: str = ADA, **body: Any) -> str:
         """Invite people, wait for the mails, and return the link of the last invitation."""
-        await self.finished(await self.begin(addresses, **body))
-        return (await self.listed())["items"][0]["url"].rpartition("/")[2]
+        await self.wait_for_job(await self.begin(addresses, **body))
+        return (await self.list_invitations())["items"][0]["url"].rpartition("/")[2]
 
     async def remind(self) -> dict[str, Any]:
-        response = await self.house.organizer.post(f"{self.base}/invitation-reminders")
-        return await self.finished(response.json()["id"])
+        response = await self.platform.organizer.post(f"{self.base}/invitation-reminders")
+        return await self.wait_for_job(response.json()["id"])
 
     async def job(self, job: str) -> dict[str, Any]:
-        return (await self.house.organizer.get(f"/v1/jobs/{job}")).json()
+        return (await self.platform.organizer.get(f"/v1/jobs/{job}")).json()
 
-    async def finished(self, job: str) -> dict[str, Any]:
+    async def wait_for_job(self, job: str) -> dict[str, Any]:
         async def is_done() -> bool:
             return (await self.job(job))["status"] == "done"
 
         await self.until(is_done)
-        await self.delivered()
+        await self.wait_for_delivery()
         return await self.job(job)
 
-    async def delivered(self) -> None:
+    async def wait_for_delivery(self) -> None:
         async def is_idle() -> bool:
-            actions = (await self.house.notification_settings.counts())["orders"]
-            if (await self.house.notices.progress()).seq < actions:
+            actions = (await self.platform.notification_settings.counts())["orders"]
+            if (await self.platform.notices.progress()).seq < actions:
                 return False
-            return not await self.house.notices.search(
+            return not await self.platform.notices.search(
                 Wanted(statuses=OPEN, kind="event_invitation"), None, 1
             )
 
         await self.until(is_idle)
 
-    async def listed(self, **query: Any) -> dict[str, Any]:
-        return (await self.house.organizer.get(f"{self.base}/invitations", params=query)).json()
+    async def list_invitations(self, **query: Any) -> dict[str, Any]:
+        return (await self.platform.organizer.get(f"{self.base}/invitations", params=query)).json()
 
     async def answers(self) -> dict[str, str]:
         """Return each invitee's answer, keyed by the local part of their address."""
-        return {item["email"].partition("@")[0]: item["answer"] for item in (await self.listed())["items"]}
+        return {
+            item["email"].partition("@")[0]: item["answer"]
+            for item in (await self.list_invitations())["items"]
+        }
 
     async def accept(self, link: str, name: str = "Ada", **overrides: Any) -> Any:
-        return await self.house.register(self.event, person(name, invitation=link, **overrides))
+        return await self.platform.register(self.event, person(name, invitation=link, **overrides))
 
     async def decline(self, link: str) -> Any:
-        return await self.house.public.post(f"/v1/invitations/{link}/decline")
+        return await self.platform.public.post(f"/v1/invitations/{link}/decline")
 
     def invitations(self, to: str = "") -> list[Any]:
-        mails = [opened(mail.content) for mail in self.mailbox.sent.values() if mail.recipient.startswith(to)]
+        mails = [
+            parse_mail(mail.content) for mail in self.mailbox.sent.values() if mail.recipient.startswith(to)
+        ]
         return [mail for mail in mails if re.search("/i/i1", mail.text)]
 
 
 @asynccontextmanager
-async def a_host(settings: Any = None, *, sending: bool = True, **changes: Any):
+async def running_host(settings: Any = None, *, sending: bool = True, **changes: Any):
     """Yield a `Host` with a free three-seat event and a notification service, in simulated time."""
-    async with a_simulated_house(settings=settings or quick()) as house:
-        host = Host(house, await house.open_event(**{"categories": [FREE]} | changes))
+    async with simulated_platform(settings=settings or quick()) as platform:
+        host = Host(platform, await platform.open_event(**{"categories": [FREE]} | changes))
         if sending:
             await host.notification.start()
         try:

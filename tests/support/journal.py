@@ -62,7 +62,7 @@ def no_rebookings():
     return LegacyRebookings(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
 
 
-def a_journal(queries, store, partitions=1, *, observer=None, rebookings=None, clock=None, balance=None):
+def create_journal(queries, store, partitions=1, *, observer=None, rebookings=None, clock=None, balance=None):
     converter = FactConverter(store, rebookings or no_rebookings())
     on_stored = (balance or BalanceCheck(store, NoMeters())).rows_stored
     return Journal(
@@ -80,12 +80,12 @@ async def audit_problems(queries, store=None, partitions=1):
     return (await audit.run(0, lambda done, total: None)).problems
 
 
-async def house_problems(house):
+async def platform_journal_problems(platform):
     """Return the problems that the audit finds in a platform's journal."""
-    rebookings = LegacyRebookings(house.documents, house.signer, house.entropy)
-    partitions = house.log.identity.partitions
-    audit = JournalAudit(house.ledger, partitions, house.journal_store, house.documents, rebookings)
-    return (await audit.run(house.clock.now_ms(), lambda done, total: None)).problems
+    rebookings = LegacyRebookings(platform.documents, platform.signer, platform.entropy)
+    partitions = platform.log.identity.partitions
+    audit = JournalAudit(platform.ledger, partitions, platform.journal_store, platform.documents, rebookings)
+    return (await audit.run(platform.clock.now_ms(), lambda done, total: None)).problems
 
 
 class Sale:
@@ -103,9 +103,9 @@ class Sale:
             return judgement
 
         self.partition.judge = record
-        categories = category("std", price_minor=10_000, tax_bp=1_900), category("free")
+        ticket_types = category("std", price_minor=10_000, tax_bp=1_900), category("free")
         terms = PaymentTerms(at_door=True, transfer=TRANSFER)
-        self.event = self.partition.create(event_spec(500, categories=categories, payment=terms))
+        self.event = self.partition.create(event_spec(500, categories=ticket_types, payment=terms))
 
     def ask(self, command, **options):
         decision = self.partition.ask(command, self.event, **options).decision
@@ -125,6 +125,6 @@ class Sale:
     async def rows(self):
         """Assert that the audit passes, and return the charges and entries so far."""
         store = MemoryJournal()
-        rows = await all_rows(a_journal(self.ledger, store))
+        rows = await all_rows(create_journal(self.ledger, store))
         assert await audit_problems(self.ledger, store) == []
         return [row.row for row in rows]

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from translate.storage import pypo
 
 from scripts.catalogues import FOLDER, create, read
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES
 
 _ARABIC = str.maketrans(string.ascii_letters, 2 * "ابتثجحخدذرزسشصضطظعغفقكلمنه")
@@ -55,7 +55,7 @@ def copy_of_veltrix(directory):
 
 @asynccontextmanager
 async def running_copy(directory):
-    platform = Platform(directory / "data", prefix=("env", f"PYTHONPATH={directory}"))
+    platform = ServerProcess(directory / "data", prefix=("env", f"PYTHONPATH={directory}"))
     try:
         await platform.start()
         yield platform

@@ -7,8 +7,8 @@ import functools
 from contextlib import asynccontextmanager
 from random import Random
 
-from tests.support.house import a_house
 from tests.support.money_stories.in_process import SeededEntropy, VirtualClock
+from tests.support.platform import running_platform
 from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import limits
 from veltrix.lab.simulator.loop import SimulatedLoop
@@ -34,16 +34,16 @@ def in_simulated_time(test):
 
 
 @asynccontextmanager
-async def a_simulated_house(partitions=1, **changes):
+async def simulated_platform(partitions=1, **changes):
     """Run a platform on the simulated loop's clock."""
     clock = VirtualClock(asyncio.get_running_loop())
     log = MemoryLog(partitions, clock=clock)
-    async with a_house(clock=clock, entropy=SeededEntropy(1), log=log, **changes) as house:
+    async with running_platform(clock=clock, entropy=SeededEntropy(1), log=log, **changes) as platform:
         await asyncio.sleep(2)  # the partitions adopt their rules
-        yield house
+        yield platform
 
 
-async def let_pass(hours, retries=4):
+async def advance_hours(hours, retries=4):
     """Advance time in jumps with retries in between, until failing work counts as stalled."""
     for _ in range(retries):
         asyncio.get_running_loop().now_s += hours * 3600 / retries
@@ -51,7 +51,7 @@ async def let_pass(hours, retries=4):
     await asyncio.sleep(limits.STALLED_AFTER_S + limits.WAIT_MAX_S)
 
 
-async def stalled_kinds(house):
+async def stalled_kinds(platform):
     """Return the kinds of work that the operator sees as stalled."""
-    ages_s = await house.service.base.stores.stalls.oldest_ages_s()
+    ages_s = await platform.service.base.stores.stalls.oldest_ages_s()
     return {kind for kind, age_s in ages_s.items() if age_s >= limits.STALLED_AFTER_S}

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess
 
 
-class SharedPlatform(Platform):
+class SharedPlatform(ServerProcess):
     """A platform that other tests use too: `key` makes an organizer for each test, and nobody stops it.
 
     It reads the process's output in a thread, because each test has an event loop of its own.
@@ -65,13 +65,13 @@ def shared_platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shared
 
 
 @pytest.fixture
-async def platform(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Platform]:
+async def platform(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[ServerProcess]:
     """Yield a private platform on an empty data directory.
 
     Parametrize it indirectly to pass settings. By default it has no separate HTTP process, which would double
     the startup time.
     """
-    running = Platform(tmp_path / "data")
+    running = ServerProcess(tmp_path / "data")
     running.settings = dict(getattr(request, "param", {"VELTRIX_HTTP_PROCESSES": "0"}))
     try:
         await running.start()

@@ -17,7 +17,7 @@ _FORKS = multiprocessing.get_context("forkserver")
 _FORKS.set_forkserver_preload(["__main__", "tests.support.preloaded"])
 
 
-class Forked:
+class ForkedProcess:
     """A forked process, with the members of `asyncio.subprocess.Process` that tests use."""
 
     def __init__(self, stdout: asyncio.StreamReader, stderr: asyncio.StreamReader | None) -> None:
@@ -27,7 +27,7 @@ class Forked:
         self.pid = 0
         self._ended = asyncio.Event()
 
-    def begun(self, process: multiprocessing.process.BaseProcess) -> None:
+    def watch(self, process: multiprocessing.process.BaseProcess) -> None:
         """Record the exit code of a started process when it ends."""
         loop = asyncio.get_running_loop()
         assert process.pid is not None
@@ -64,7 +64,7 @@ class Forked:
         return out, err
 
 
-Process = Forked | asyncio.subprocess.Process
+Process = ForkedProcess | asyncio.subprocess.Process
 
 
 async def veltrix(
@@ -82,20 +82,20 @@ async def veltrix(
     )  # fmt: skip
 
 
-async def _forked(arguments: Sequence[str], env: Mapping[str, str], one_output: bool) -> Forked:
+async def _forked(arguments: Sequence[str], env: Mapping[str, str], one_output: bool) -> ForkedProcess:
     out, child_out = _FORKS.Pipe(duplex=False)
     err, child_err = (None, child_out) if one_output else _FORKS.Pipe(duplex=False)
     # As a daemon, a process left behind by a failed test ends with the test run.
     process = _FORKS.Process(target=_run, args=(arguments, dict(env), child_out, child_err), daemon=True)
-    started = Forked(await _reading(out), await _reading(err) if err is not None else None)
+    started = ForkedProcess(await _open_reader(out), await _open_reader(err) if err is not None else None)
     process.start()
     for end in {child_out, child_err}:
         end.close()
-    started.begun(process)
+    started.watch(process)
     return started
 
 
-async def _reading(pipe: Connection) -> asyncio.StreamReader:
+async def _open_reader(pipe: Connection) -> asyncio.StreamReader:
     reader = asyncio.StreamReader()
     file = os.fdopen(os.dup(pipe.fileno()), "rb", 0)
     pipe.close()

@@ -4,8 +4,8 @@ import asyncio
 from contextlib import asynccontextmanager
 from email import message_from_bytes, policy
 
-from tests.support.house import QUICK, a_house, person, strong_key
 from tests.support.invitations import Host
+from tests.support.platform import QUICK, person, running_platform, strong_key
 from tests.support.slots import EVENING, item
 
 FILM = EVENING | {
@@ -27,19 +27,19 @@ def mail_text(mail):
     return " ".join(body.get_content().split())
 
 
-class Show:
-    def __init__(self, house, event):
-        self.house, self.id, self.path = house, event, f"/v1/events/{event}"
+class EventClient:
+    def __init__(self, platform, event):
+        self.platform, self.id, self.path = platform, event, f"/v1/events/{event}"
         self.console = f"/console/events/{event}"
 
     async def call(self, method, path="", **body):
-        response = await self.house.organizer.request(method, self.path + path, json=body or None)
+        response = await self.platform.organizer.request(method, self.path + path, json=body or None)
         assert response.is_success, response.text
         return response.json() if response.content else None
 
     async def order(self, name="Ada", seats=({"category": "std"},), **fields):
         """Place an order, and return the registration with its `link`."""
-        response = await self.house.register(self.id, person(name, **fields) | {"seats": list(seats)})
+        response = await self.platform.register(self.id, person(name, **fields) | {"seats": list(seats)})
         assert response.is_success, response.text
         return response.json()["registration"] | {"link": response.json()["link"]}
 
@@ -47,35 +47,35 @@ class Show:
         order = await self.order(name, [{"category": "std"}] * tickets)
         payment = {"amount_minor": order["payment"]["due_minor"]}
         (
-            await self.house.organizer.post(f"/v1/registrations/{order['id']}/payments", json=payment)
+            await self.platform.organizer.post(f"/v1/registrations/{order['id']}/payments", json=payment)
         ).raise_for_status()
         return order
 
     async def read(self, order):
-        response = await self.house.organizer.get(f"/v1/registrations/{order['id']}?consistency=strong")
+        response = await self.platform.organizer.get(f"/v1/registrations/{order['id']}?consistency=strong")
         return response.json()["registration"]
 
     async def scan(self, order, **fields):
         body = {"ticket": order["seats"][0]["ticket"], "scan_id": strong_key()} | fields
-        return await self.house.organizer.post(f"{self.path}/check-ins", json=body)
+        return await self.platform.organizer.post(f"{self.path}/check-ins", json=body)
 
-    async def give_back(self, order, **body):
+    async def cancel_as_attendee(self, order, **body):
         path = f"/v1/registrations/{order['link']}/cancel"
-        return await self.house.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        return await self.platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
 
     async def slot_starts(self):
         return {slot["key"]: slot["start_time"][:16] for slot in (await self.call("GET", "/slots"))["items"]}
 
 
-async def a_show(house, settings=FILM, **changes):
-    return Show(house, await house.open_event(**settings | changes))
+async def open_event_client(platform, settings=FILM, **changes):
+    return EventClient(platform, await platform.open_event(**settings | changes))
 
 
 @asynccontextmanager
-async def a_mailing_host(settings=QUICK, **event):
+async def event_with_mail(settings=QUICK, **event):
     """Yield an open event with mail delivery running, on the clock that `wall_clock` advances."""
-    async with a_house(settings) as house:
-        host = Host(house, await house.open_event(**event))
+    async with running_platform(settings) as platform:
+        host = Host(platform, await platform.open_event(**event))
         await host.notification.start()
         try:
             yield host

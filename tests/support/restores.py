@@ -6,13 +6,13 @@ from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.precautions import take_precautions
 
 
-async def restored(house, rules_version=NEWEST_RULES, after_ms=1):
+async def simulate_restore(platform, rules_version=NEWEST_RULES, after_ms=1):
     """Advance the clock past all earlier activity, and apply a restore's safety measures."""
     wall_clock.advance(after_ms)
-    await take_precautions(house.service.base, rules_version)
+    await take_precautions(platform.service.base, rules_version)
 
 
-async def paused(house, *, all_sales=False):
+async def simulate_restore_and_pause(platform, *, all_sales=False):
     """Simulate a restore, then pause events and announce the restore to organizers."""
-    await restored(house)
-    await pause_events(house.service, all_sales=all_sales)
+    await simulate_restore(platform)
+    await pause_events(platform.service, all_sales=all_sales)

@@ -10,13 +10,13 @@ from typing import Any
 
 import uvicorn
 
-from tests.support.house import House
+from tests.support.platform import Platform
 
 
 @asynccontextmanager
-async def served(house: House) -> AsyncIterator[str]:
+async def served(platform: Platform) -> AsyncIterator[str]:
     """Serve the platform over HTTP, and yield its URL."""
-    async with served_app(house.service.app) as url:
+    async with served_app(platform.service.app) as url:
         yield url
 
 

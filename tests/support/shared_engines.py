@@ -61,7 +61,7 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, in
     initialize = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
     start = kafka.start_command(tools, configuration, heap_mib=256)
     return stack.enter_context(
-        running(_made_first(directory, initialize, start), directory / "log")
+        running(_init_then_start(directory, initialize, start), directory / "log")
     ), node.port
 
 
@@ -73,7 +73,7 @@ def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running,
     # A test's data need not outlive a power cut.
     unsafe = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
     start = postgres.start_command(tools, node, unsafe)
-    command = _made_first(directory, initialize, start)
+    command = _init_then_start(directory, initialize, start)
     return stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account)), node.port
 
 
@@ -83,7 +83,7 @@ def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int
     return stack.enter_context(running(start, directory / "log")), member.port
 
 
-def _made_first(directory: Path, initialize: Sequence[str], start: Sequence[str]) -> list[str]:
+def _init_then_start(directory: Path, initialize: Sequence[str], start: Sequence[str]) -> list[str]:
     """Return a shell command that initializes the data and then executes the engine."""
     script = f"cd {shlex.quote(str(directory))} && {shlex.join(initialize)} && exec {shlex.join(start)}"
     return ["sh", "-c", script]
@@ -95,7 +95,7 @@ class Engines:
 
     directory: Path
 
-    def ask(self, name: str) -> None:
+    def request_start(self, name: str) -> None:
         """Request an engine without waiting for it."""
         with (self.directory / "asked").open("w") as pipe:
             pipe.write(f"{name}\n")
@@ -105,7 +105,7 @@ class Engines:
 
         No timeout is needed, since failures also write a result.
         """
-        self.ask(name)
+        self.request_start(name)
         file = self.directory / f"{name}.json"
         while not file.exists():
             time.sleep(0.02)
@@ -177,7 +177,7 @@ def hosting() -> Iterator[Engines]:
         try:
             yield engines
         finally:
-            engines.ask(_END)
+            engines.request_start(_END)
             thread.join()
 
 
@@ -261,7 +261,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     if session.config.option.collectonly:
         return
     for name in sorted({name for item in session.items for name in engines_of(item)}):
-        session.config.stash[_KEY].ask(name)
+        session.config.stash[_KEY].request_start(name)
 
 
 def engines_of(item: pytest.Item) -> Iterator[str]:

@@ -9,12 +9,12 @@ import re
 import zipfile
 
 from tests.support.clock import wall_clock
-from tests.support.house import POLL_S, a_house, quick
+from tests.support.platform import POLL_S, quick, running_platform
 from tests.support.series.bookings import book, booking
-from tests.support.series.series import a_series, dates, jump
+from tests.support.series.series import advance_clock_to, create_weekly_series, dates
 from tests.support.site.camp import CAMP, CONSENT, PDF, QUESTIONS, child, family, faulty_fields, upload
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import details, registrations, shown
+from tests.support.site.ticket_form import details, fetch_html, registrations
 from veltrix.domain import limits
 from veltrix.encoding.file_answers import stored_answer
 from veltrix.ports.documents import Selection
@@ -26,50 +26,53 @@ async def download(client, ref, seat):
     return await client.get(f"/v1/registrations/{ref}/answer-file?question=consent&seat={seat['number']}")
 
 
-async def order(house, event, *seats, **overrides):
-    response = await house.register(event, family(*seats, **overrides))
+async def place_order(platform, event, *seats, **overrides):
+    response = await platform.register(event, family(*seats, **overrides))
     assert response.status_code == 201, response.text
     return response.json()["link"], response.json()["registration"]
 
 
-async def files_after(house, hours):
+async def count_files_after(platform, hours):
     """Advance the clock, run the cleanup, and return the number of stored files."""
     wall_clock.advance(hours * 3_600_000)
-    while await house.service.features.answer_files.cleanup.work.run_round():
+    while await platform.service.features.answer_files.cleanup.work.run_round():
         pass
     return len(
-        {part.about for part in await house.documents.documents(Selection("acme", "answer_file_part"), 999)}
+        {
+            part.about
+            for part in await platform.documents.documents(Selection("acme", "answer_file_part"), 999)
+        }
     )
 
 
 async def test_file_download_requires_access_to_the_answer():
     """The download's extension follows the content. A listed answer cannot be attached to another order."""
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
-        photo = await upload(house, event, PHOTO, "Zoë/1.html")
-        link, registration = await order(
-            house,
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
+        photo = await upload(platform, event, PHOTO, "Zoë/1.html")
+        link, registration = await place_order(
+            platform,
             event,
             child(consent=photo),
-            child("Ben", "ben@example.org", consent=await upload(house, event)),
+            child("Ben", "ben@example.org", consent=await upload(platform, event)),
         )
         own, guest = registration["seats"]
-        response = await download(house.public, link, own)
+        response = await download(platform.public, link, own)
         assert (response.content, response.headers["content-type"]) == (PHOTO, "application/octet-stream")
         assert response.headers["content-disposition"] == "attachment; filename*=UTF-8''Zo%C3%AB_1.jpg"
-        assert (await download(house.organizer, registration["id"], guest)).content == PDF
-        assert (await download(house.public, link, guest)).status_code == 404
-        assert (await download(house.public, registration["id"], own)).status_code == 401
-        async with house.client(await house.new_key("read", organizer="other")) as other:
+        assert (await download(platform.organizer, registration["id"], guest)).content == PDF
+        assert (await download(platform.public, link, guest)).status_code == 404
+        assert (await download(platform.public, registration["id"], own)).status_code == 401
+        async with platform.client(await platform.new_key("read", organizer="other")) as other:
             assert (await download(other, registration["id"], own)).status_code == 404
-        listed = (await registrations(house, event))[0]["seats"][0]["answers"]["consent"]
+        listed = (await registrations(platform, event))[0]["seats"][0]["answers"]["consent"]
         for answer in (
             listed,
             listed.replace("file_", "upload_"),
             listed.replace("file_", "filekey_"),
             "form.pdf",
         ):
-            response = await house.register(event, family(child(consent=answer), parent="Eve"))
+            response = await platform.register(event, family(child(consent=answer), parent="Eve"))
             assert faulty_fields(response) == ["/seats/0/answers/consent"]
 
 
@@ -78,29 +81,29 @@ async def test_the_secret_of_a_file_is_never_shown():
 
     The displayed value is still accepted in a patch.
     """
-    async with a_house() as house:
+    async with running_platform() as platform:
         letter = {"key": "letter", "label": "Letter", "kind": "file"}
-        event = await house.open_event(**CAMP | {"form": {"questions": [*QUESTIONS, letter]}})
-        tokens = [await upload(house, event) for _ in range(3)]
+        event = await platform.open_event(**CAMP | {"form": {"questions": [*QUESTIONS, letter]}})
+        tokens = [await upload(platform, event) for _ in range(3)]
         seats = child(consent=tokens[0]), child("Ben", "ben@example.org", consent=tokens[1])
-        link, registration = await order(house, event, *seats, answers={"letter": tokens[2]})
+        link, registration = await place_order(platform, event, *seats, answers={"letter": tokens[2]})
         secrets = re.findall("[0-9a-f]{32}", " ".join(map(stored_answer, tokens)))
         path = f"/v1/registrations/{link}"
         for client, url in (
-            (house.organizer, f"/v1/events/{event}/registrations"),
-            (house.organizer, f"/v1/events/{event}/export?format=csv"),
-            (house.organizer, f"/v1/registrations/{registration['id']}"),
-            (house.public, path),
-            (house.public, f"{path}/export"),
-            (house.public, f"/r/{link}/change"),
+            (platform.organizer, f"/v1/events/{event}/registrations"),
+            (platform.organizer, f"/v1/events/{event}/export?format=csv"),
+            (platform.organizer, f"/v1/registrations/{registration['id']}"),
+            (platform.public, path),
+            (platform.public, f"{path}/export"),
+            (platform.public, f"/r/{link}/change"),
         ):
             text = (await client.get(url)).text
             assert "form.pdf" in text and not any(secret in text for secret in secrets), url
-        answers = (await house.public.get(path)).json()["answers"]
-        assert (await house.public.patch(path, json={"answers": answers})).is_success
-        assert (await house.public.get(f"{path}/answer-file?question=letter")).content == PDF
-        bens_file = (await registrations(house, event))[0]["seats"][1]["answers"]["consent"]
-        assert faulty_fields(await house.public.patch(path, json={"answers": {"letter": bens_file}}))
+        answers = (await platform.public.get(path)).json()["answers"]
+        assert (await platform.public.patch(path, json={"answers": answers})).is_success
+        assert (await platform.public.get(f"{path}/answer-file?question=letter")).content == PDF
+        bens_file = (await registrations(platform, event))[0]["seats"][1]["answers"]["consent"]
+        assert faulty_fields(await platform.public.patch(path, json={"answers": {"letter": bens_file}}))
 
 
 async def test_a_missing_file_is_listed_until_it_is_sent():
@@ -108,23 +111,23 @@ async def test_a_missing_file_is_listed_until_it_is_sent():
 
     Equal names do not collide in the archive.
     """
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
-        link, registration = await order(
-            house, event, {"category": "helper"}, child(consent=await upload(house, event)), child()
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
+        link, registration = await place_order(
+            platform, event, {"category": "helper"}, child(consent=await upload(platform, event)), child()
         )
-        summary = (await house.organizer.get(f"/v1/events/{event}/answer-files")).json()
+        summary = (await platform.organizer.get(f"/v1/events/{event}/answer-files")).json()
         assert [file["seat"] for file in summary["missing"]] == [registration["seats"][2]["number"]]
-        assert "1 file is missing: Consent form" in await shown(house, f"/r/{link}")
-        values = Outline(await shown(house, f"/r/{link}/change")).values
-        await house.public.post(
+        assert "1 file is missing: Consent form" in await fetch_html(platform, f"/r/{link}")
+        values = Outline(await fetch_html(platform, f"/r/{link}/change")).values
+        await platform.public.post(
             f"/r/{link}/change", data=values, files={"s2.q.consent.upload": ("ä.jpeg", PHOTO)}
         )
-        assert "is missing" not in await shown(house, f"/r/{link}")
-        assert "Download ä.jpg" in await shown(house, f"/r/{link}/change")
-        assert await files_after(house, 100) == 2
+        assert "is missing" not in await fetch_html(platform, f"/r/{link}")
+        assert "Download ä.jpg" in await fetch_html(platform, f"/r/{link}/change")
+        assert await count_files_after(platform, 100) == 2
         archive = zipfile.ZipFile(
-            io.BytesIO((await house.organizer.get(f"/v1/events/{event}/answer-archive")).content)
+            io.BytesIO((await platform.organizer.get(f"/v1/events/{event}/answer-archive")).content)
         )
         assert {name: archive.read(name) for name in archive.namelist()} == {
             "consent/Mia 1.pdf": PDF,
@@ -134,15 +137,15 @@ async def test_a_missing_file_is_listed_until_it_is_sent():
 
 async def test_a_form_without_javascript_loses_nothing():
     """A wrong file keeps the typed text, a typo keeps the file, and sending it twice orders once."""
-    async with a_house() as house:
-        event = await house.open_event(**CAMP | {"form": {"questions": [CONSENT]}})
-        values = Outline(await details(house, event, "n.child=1")).values | {
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP | {"form": {"questions": [CONSENT]}})
+        values = Outline(await details(platform, event, "n.child=1")).values | {
             "name": "Ada",
             "email": "ada@example.org",
         }
 
         async def send(fields, name, content):
-            return await house.public.post(
+            return await platform.public.post(
                 f"/e/{event}", data=fields, files={"s0.q.consent.upload": (name, content)}
             )
 
@@ -156,64 +159,70 @@ async def test_a_form_without_javascript_loses_nothing():
         kept = Outline((await send(values | {"email": "ada"}, "form.pdf", PDF)).text).values
         first = await send(kept | {"email": "ada@example.org"}, "", b"")
         assert first.headers["location"] == (await send(values, "form.pdf", PDF)).headers["location"]
-        assert await files_after(house, 1) == 1
+        assert await count_files_after(platform, 1) == 1
 
 
 async def test_abandoned_replaced_and_erased_files_are_deleted():
     """Other people's files stay. A person's export contains only their own files."""
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
-        abandoned, first, bens_file = [await upload(house, event) for _ in range(3)]
-        link, registration = await order(
-            house, event, child(consent=first), child("Ben", "ben@example.org", consent=bens_file)
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
+        abandoned, first, bens_file = [await upload(platform, event) for _ in range(3)]
+        link, registration = await place_order(
+            platform, event, child(consent=first), child("Ben", "ben@example.org", consent=bens_file)
         )
-        assert [await files_after(house, hours) for hours in (23, 2)] == [3, 2]
-        assert faulty_fields(await house.register(event, family(child(consent=abandoned))))
+        assert [await count_files_after(platform, hours) for hours in (23, 2)] == [3, 2]
+        assert faulty_fields(await platform.register(event, family(child(consent=abandoned))))
         change = {
             "number": registration["seats"][0]["number"],
-            "answers": {"consent": await upload(house, event, PHOTO)},
+            "answers": {"consent": await upload(platform, event, PHOTO)},
         }
-        assert (await house.public.patch(f"/v1/registrations/{link}", json={"seats": [change]})).is_success
-        assert await files_after(house, 25) == 2
-        export = (await house.public.get(f"/v1/registrations/{link}/export")).json()
+        assert (await platform.public.patch(f"/v1/registrations/{link}", json={"seats": [change]})).is_success
+        assert await count_files_after(platform, 25) == 2
+        export = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
         assert [base64.b64decode(file["content"]) for file in export["files"]] == [PHOTO]
         for name, seat, remaining_count in ("ben", 1, 1), ("ada", 0, 0):
-            erased = await house.organizer.post(
+            erased = await platform.organizer.post(
                 f"/v1/events/{event}/erasures", json={"email": f"{name}@example.org"}
             )
             assert erased.is_success
-            await until_gone(house, registration, seat)
-            assert await files_after(house, 1) == remaining_count
+            await wait_until_file_deleted(platform, registration, seat)
+            assert await count_files_after(platform, 1) == remaining_count
 
 
-async def until_gone(house, registration, seat):
+async def wait_until_file_deleted(platform, registration, seat):
     async with asyncio.timeout(30):
-        while (await download(house.organizer, registration["id"], registration["seats"][seat])).is_success:  # noqa: ASYNC110 - polls
+        while (  # noqa: ASYNC110 - polls
+            await download(platform.organizer, registration["id"], registration["seats"][seat])
+        ).is_success:
             await asyncio.sleep(POLL_S)
 
 
 async def test_files_are_deleted_after_retention_period_of_answers():
-    async with a_house() as house:
-        event = await house.open_event(**CAMP, answers_kept_days=1)
-        _, registration = await order(house, event, child(consent=await upload(house, event)))
-        jump(house, "2031-05-05T10:00")
-        await house.service.features.answer_deletion.start_due_jobs()
-        await until_gone(house, registration, 0)
-        assert await files_after(house, 25) == 0
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP, answers_kept_days=1)
+        _, registration = await place_order(platform, event, child(consent=await upload(platform, event)))
+        advance_clock_to(platform, "2031-05-05T10:00")
+        await platform.service.features.answer_deletion.start_due_jobs()
+        await wait_until_file_deleted(platform, registration, 0)
+        assert await count_files_after(platform, 25) == 0
 
 
 async def test_all_dates_of_a_booking_share_a_file():
-    async with a_house() as house:
-        event = await house.open_event(**CAMP, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
-        events = [date["event"] for date in await dates(house, await a_series(house, event=event))][:2]
-        seats = [child(consent=await upload(house, event))]
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+        events = [
+            date["event"] for date in await dates(platform, await create_weekly_series(platform, event=event))
+        ][:2]
+        seats = [child(consent=await upload(platform, event))]
         response = await book(
-            house, booking([]) | {"dates": [{"event": event, "seats": seats} for event in events]}
+            platform, booking([]) | {"dates": [{"event": event, "seats": seats} for event in events]}
         )
         assert response.is_success, response.text
-        assert await files_after(house, 100) == 1
-        (registration,) = await registrations(house, events[1])
-        assert (await download(house.organizer, registration["id"], registration["seats"][0])).content == PDF
+        assert await count_files_after(platform, 100) == 1
+        (registration,) = await registrations(platform, events[1])
+        assert (
+            await download(platform.organizer, registration["id"], registration["seats"][0])
+        ).content == PDF
 
 
 async def test_uploads_stay_within_their_quotas(monkeypatch):
@@ -222,20 +231,20 @@ async def test_uploads_stay_within_their_quotas(monkeypatch):
     Only a deletion frees the organizer's quota.
     """
     monkeypatch.setattr(limits, "UNUSED_UPLOADS_NETWORK_MAX_BYTES", 2 * len(PHOTO))
-    async with a_house(quick(answer_files_max_bytes=3 * len(PHOTO))) as house:
-        event = await house.open_event(**CAMP)
+    async with running_platform(quick(answer_files_max_bytes=3 * len(PHOTO))) as platform:
+        event = await platform.open_event(**CAMP)
 
         async def refusal(event, content=PHOTO):
-            response = await house.public.post(f"/v1/events/{event}/answer-files", content=content)
+            response = await platform.public.post(f"/v1/events/{event}/answer-files", content=content)
             return response.json()["type"].rpartition(":")[2]
 
-        assert await refusal(await house.open_event()) == "no_uploads"
+        assert await refusal(await platform.open_event()) == "no_uploads"
         assert await refusal(event, b"<svg/>") == "invalid_body"
-        seats = [child(consent=await upload(house, event, PHOTO)) for _ in range(2)]
+        seats = [child(consent=await upload(platform, event, PHOTO)) for _ in range(2)]
         assert await refusal(event) == "uploads_full"
-        await order(house, event, *seats)
-        assert await files_after(house, 1) == 2
-        await upload(house, event, PHOTO)
+        await place_order(platform, event, *seats)
+        assert await count_files_after(platform, 1) == 2
+        await upload(platform, event, PHOTO)
         assert await refusal(event) == "uploads_full"
-        assert await files_after(house, 25) == 2
-        await upload(house, event, PHOTO)
+        assert await count_files_after(platform, 25) == 2
+        await upload(platform, event, PHOTO)

@@ -7,11 +7,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import EVENT, a_house
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
+from tests.support.platform import EVENT, running_platform
 from tests.support.site.camp import CAMP, CONSENT, PDF, child, family
 from tests.support.site.ticket_form import details
 from veltrix.domain import limits
@@ -41,8 +41,8 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
 
 async def test_a_blank_form_is_attached_downloaded_and_removed():
     """The form stays attached when its question is edited."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**CAMP), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**CAMP), await browser()
         settings = f"/console/events/{event}/settings"
 
         async def send(content, **fields):
@@ -57,22 +57,22 @@ async def test_a_blank_form_is_attached_downloaded_and_removed():
         await member.send(
             form_of(await member.open(f"{settings}/question?row=consent")) | {"q3.label": "Consent"}
         )
-        (link,) = set(re.findall(r'href="(/forms/[^"]+)"', await details(house, event, "n.child=1")))
-        download = await house.public.get(link)
+        (link,) = set(re.findall(r'href="(/forms/[^"]+)"', await details(platform, event, "n.child=1")))
+        download = await platform.public.get(link)
         assert download.content == PDF
         assert download.headers["content-disposition"].endswith("Camp.pdf")
         await send(b"", remove="1")
-        assert "/forms/" not in await details(house, event, "n.child=1")
+        assert "/forms/" not in await details(platform, event, "n.child=1")
 
 
 async def test_form_limit_evicts_unused_forms_and_otherwise_refuses_upload(monkeypatch):
     monkeypatch.setattr(limits, "BLANK_FORMS_MAX", 2)
-    async with a_house() as house:
+    async with running_platform() as platform:
         paths = []
         for name in "used", "unused", "new":
-            form = (await house.organizer.post(f"/v1/blank-forms?name={name}", content=PDF)).json()
+            form = (await platform.organizer.post(f"/v1/blank-forms?name={name}", content=PDF)).json()
             paths.append(form["blank_form"])
             if name != "unused":
-                await house.open_event(**CAMP | {"form": {"questions": [CONSENT | form]}})
-        assert [(await house.public.get(path)).status_code for path in paths] == [200, 404, 200]
-        assert (await house.organizer.post("/v1/blank-forms", content=PDF)).status_code == 422
+                await platform.open_event(**CAMP | {"form": {"questions": [CONSENT | form]}})
+        assert [(await platform.public.get(path)).status_code for path in paths] == [200, 404, 200]
+        assert (await platform.organizer.post("/v1/blank-forms", content=PDF)).status_code == 422

@@ -8,9 +8,9 @@ import pytest
 
 from tests.support.api import scenarios
 from tests.support.api.walking import Walk, play
-from tests.support.house import EVENT, a_house, person
+from tests.support.platform import EVENT, person, running_platform
 from tests.support.series.bookings import booking
-from tests.support.series.series import dates, settled
+from tests.support.series.series import dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
 from veltrix.server.api_core import CORE, REPLACEMENTS
 
@@ -26,7 +26,13 @@ PATHS = {
 }
 """Where an id is fetched, by its prefix. A signing secret is a part of its endpoint."""
 ID = re.compile(r'"([a-z]{2,3}_[0-9a-f]{32})"')
-MARKS = {"evt": "pools", "reg": "waitlist_ahead", "pay": "refunds", "rfd": "state", "ep": "kinds"}
+DISTINGUISHING_FIELDS = {
+    "evt": "pools",
+    "reg": "waitlist_ahead",
+    "pay": "refunds",
+    "rfd": "state",
+    "ep": "kinds",
+}
 """A field that tells the object itself from a reference to it."""
 NOT_READ_AGAIN = {"ticket", "idempotency_key"}
 WITHOUT_API_KEY = {"getDecision"}
@@ -67,7 +73,7 @@ async def send_back(client, path, **edits):
 
 class CoreWalk(Walk):
     async def visit(self, step):
-        name, organizer = step.operation.name, self.house.organizer
+        name, organizer = step.operation.name, self.platform.organizer
         if name not in CORE:
             return await step.send()
         step.client = organizer
@@ -76,7 +82,10 @@ class CoreWalk(Walk):
             return response
         fetched = {id_: await self._fetch(id_, response.text) for id_ in ID.findall(response.text)}
         for value in objects_in(response.json()) if name not in WITHOUT_API_KEY else ():
-            if value.get("id") in fetched and MARKS.get(value["id"].partition("_")[0]) in value:
+            if (
+                value.get("id") in fetched
+                and DISTINGUISHING_FIELDS.get(value["id"].partition("_")[0]) in value
+            ):
                 assert shape(value) == shape(fetched[value["id"]]), name
         if step.operation.path.split("/")[4:5] in (["categories"], ["access-codes"], ["questions"]):
             read = (await organizer.get(response.headers.get("location", step.path))).json()
@@ -89,7 +98,7 @@ class CoreWalk(Walk):
     async def _fetch(self, id_, text):
         """Payments and refunds are fetched below a registration that the same response names."""
         for ref in re.findall(r"reg_[0-9a-f]{32}", text) or [""]:
-            response = await self.house.organizer.get(PATHS[id_.partition("_")[0]].format(id=id_, ref=ref))
+            response = await self.platform.organizer.get(PATHS[id_.partition("_")[0]].format(id=id_, ref=ref))
             if response.is_success and id_ in response.text:
                 return unwrapped(response)
         pytest.fail(f"{id_} cannot be fetched: {text}")
@@ -101,18 +110,18 @@ def test_core_operations_return_consistent_fetchable_and_patchable_objects():
 
 async def test_the_core_has_its_own_description_and_comes_first():
     """The file is complete in itself, and deprecated operations name a replacement that is not deprecated."""
-    async with a_house(deciding=False) as house:
-        response = await house.public.get("/openapi-core.json")
+    async with running_platform(deciding=False) as platform:
+        response = await platform.public.get("/openapi-core.json")
         core, whole = (
             {operation["operationId"]: operation for path in paths.values() for operation in path.values()}
-            for paths in (response.json()["paths"], house.service.description["paths"])
+            for paths in (response.json()["paths"], platform.service.description["paths"])
         )
         assert core == {name: whole[name] for name in CORE}
         assert len(core) <= 45
         schemas = response.json()["components"]["schemas"]
         assert set(re.findall(r'"#/components/schemas/(\w+)"', response.text)) == schemas.keys()
         assert re.search(r"Idempotency-Key.*202.*RFC 9457.*\.$", response.json()["info"]["description"])
-        listed = re.findall(r'id="(\w+)" class="operation"', (await house.public.get("/docs")).text)
+        listed = re.findall(r'id="(\w+)" class="operation"', (await platform.public.get("/docs")).text)
         assert set(listed[: len(CORE)]) == CORE
         assert sorted(listed) == sorted(whole)
         for name, replacement in REPLACEMENTS.items():
@@ -122,73 +131,73 @@ async def test_the_core_has_its_own_description_and_comes_first():
 
 async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event():
     """A misspelled field is still refused, and so is a read-only field on its own."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         codes = {"access_codes": [{"code": "MEMBER-1"}], "code_batches": [{"key": "press", "count": 2}]}
-        path = f"/v1/events/{await house.open_event(**CAMP, **codes)}"
-        await send_back(house.organizer, path, seats_per_registration=3)
-        event = (await house.organizer.get(path)).json()
-        changed = await house.organizer.patch(
+        path = f"/v1/events/{await platform.open_event(**CAMP, **codes)}"
+        await send_back(platform.organizer, path, seats_per_registration=3)
+        event = (await platform.organizer.get(path)).json()
+        changed = await platform.organizer.patch(
             path, json={"access_codes": [*event["access_codes"], {"code": "MEMBER-2"}]}
         )
         assert [code["code"] for code in changed.json()["access_codes"]] == ["MEMBER-1", "MEMBER-2"]
-        assert (await house.organizer.post("/v1/events", json=event | {"slug": "copy"})).status_code == 201
+        assert (await platform.organizer.post("/v1/events", json=event | {"slug": "copy"})).status_code == 201
         for body in (event | {"venu": "Hall"}, {"status": "closed"}):
-            assert (await house.organizer.patch(path, json=body)).status_code == 422
+            assert (await platform.organizer.patch(path, json=body)).status_code == 422
 
 
 async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn_consents():
-    async with a_house() as house:
+    async with running_platform() as platform:
         questions = [*QUESTIONS, {"key": "photos", "label": "Photos", "kind": "permission"}]
-        event = await house.open_event(**CAMP | {"form": {"questions": questions}})
-        seats = child(consent=await upload(house, event)), child("Ben", "ben@example.org")
-        created = (await house.register(event, family(*seats, answers={"photos": True}))).json()
+        event = await platform.open_event(**CAMP | {"form": {"questions": questions}})
+        seats = child(consent=await upload(platform, event)), child("Ben", "ben@example.org")
+        created = (await platform.register(event, family(*seats, answers={"photos": True}))).json()
         by_id, by_link = (
             f"/v1/registrations/{ref}" for ref in (created["registration"]["id"], created["link"])
         )
-        await house.public.patch(by_link, json={"answers": {"photos": False}})
-        read = unwrapped(await house.organizer.get(by_id))
+        await platform.public.patch(by_link, json={"answers": {"photos": False}})
+        read = unwrapped(await platform.organizer.get(by_id))
         assert read["consents"][0]["withdrawn_at"]
         read["seats"][0]["answers"]["born"] = "2020-02-02"
-        await send_back(house.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
-        await send_back(house.public, by_link, answers={"photos": False, "cakes": 2})
-        assert (await house.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
+        await send_back(platform.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
+        await send_back(platform.public, by_link, answers={"photos": False, "cakes": 2})
+        assert (await platform.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
 
 
 async def test_registration_response_hides_private_data_from_link_holders():
     """A guest sees nothing of the contact, links show no note, and a transfer shows no new holder."""
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
         body = family(child(), child("Ben", "ben@example.org"), metadata={"crm": "private"})
-        created = (await house.register(event, body)).json()
-        stored = await house.ledger.registration(created["registration"]["id"])
-        await house.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
-        guest = house.signer.seat_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
-        response = await house.public.get(f"/v1/registrations/{guest}")
+        created = (await platform.register(event, body)).json()
+        stored = await platform.ledger.registration(created["registration"]["id"])
+        await platform.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
+        guest = platform.signer.seat_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
+        response = await platform.public.get(f"/v1/registrations/{guest}")
         assert unwrapped(response)["contact"]["name"] == "Ben"
         assert not re.search("ada@|private|internal", response.text)
         path = f"/v1/registrations/{created['link']}"
-        assert "internal" not in (await house.organizer.get(path)).text
-        transferred = await house.public.post(f"{path}/transfer", json=scenarios.BO)
+        assert "internal" not in (await platform.organizer.get(path)).text
+        transferred = await platform.public.post(f"{path}/transfer", json=scenarios.BO)
         assert transferred.is_success and "@" not in transferred.text
 
 
 async def test_the_order_of_a_free_ticket_can_be_fetched():
     """The same holds for a free booking and a transferred ticket. Another organizer gets 404."""
-    async with a_house(partitions=2) as house:
-        first = await house.open_event(**scenarios.ROOMY, categories=[{"key": "std"}])
+    async with running_platform(partitions=2) as platform:
+        first = await platform.open_event(**scenarios.ROOMY, categories=[{"key": "std"}])
         rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2"}
-        series = (await house.organizer.post("/v1/series", json=rule)).json()["id"]
-        await settled(house, series)
-        events = [date["event"] for date in await dates(house, series)][:2]
-        assert (await house.organizer.post("/v1/bookings", json=booking(events))).is_success
+        series = (await platform.organizer.post("/v1/series", json=rule)).json()["id"]
+        await wait_for_series(platform, series)
+        events = [date["event"] for date in await dates(platform, series)][:2]
+        assert (await platform.organizer.post("/v1/bookings", json=booking(events))).is_success
         for transfer_all in (True, False):
-            created = (await house.register(events[0], person("Di", 1 if transfer_all else 2))).json()
+            created = (await platform.register(events[0], person("Di", 1 if transfer_all else 2))).json()
             seat = None if transfer_all else created["registration"]["seats"][1]["number"]
             path = f"/v1/registrations/{created['registration']['id']}/transfer"
-            assert (await house.organizer.post(path, json=scenarios.BO | {"seat": seat})).is_success
-        stranger = house.client(await house.new_key("read", organizer="other"))
-        for row in (await house.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]:
-            order = (await house.organizer.get(f"/v1/orders/{row['order']}")).json()
+            assert (await platform.organizer.post(path, json=scenarios.BO | {"seat": seat})).is_success
+        stranger = platform.client(await platform.new_key("read", organizer="other"))
+        for row in (await platform.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]:
+            order = (await platform.organizer.get(f"/v1/orders/{row['order']}")).json()
             assert row["id"] in [registration["id"] for registration in order["registrations"]]
             assert order["total_minor"] == 0
             assert (await stranger.get(f"/v1/orders/{row['order']}")).status_code == 404
@@ -197,12 +206,12 @@ async def test_the_order_of_a_free_ticket_can_be_fetched():
 @pytest.mark.parametrize("source", ["transfer", "by_hand", "at_door", "terminal"])
 async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
     """Only the named payment is refunded, and never by more than is left of it."""
-    async with a_house() as house:
-        event = await house.open_event(payment={"at_door": True})
-        path = f"/v1/registrations/{unwrapped(await house.register(event))['id']}"
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True})
+        path = f"/v1/registrations/{unwrapped(await platform.register(event))['id']}"
         first, second = [
             (
-                await house.organizer.post(
+                await platform.organizer.post(
                     f"{path}/payments", json={"amount_minor": amount, "source": source}
                 )
             ).json()["payment"]
@@ -210,24 +219,24 @@ async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
         ]
         for amount, status in ((400, 200), (601, 422), (None, 200), (None, 422)):
             body = {"payment": first, "amount_minor": amount, "accept_less": True}
-            assert (await house.organizer.post(f"{path}/refunds", json=body)).status_code == status
-        payment = (await house.organizer.get(f"{path}/payments/{first}")).json()
+            assert (await platform.organizer.post(f"{path}/refunds", json=body)).status_code == status
+        payment = (await platform.organizer.get(f"{path}/payments/{first}")).json()
         assert (payment["source"], payment["amount_minor"]) == (source, 1000)
         assert [(refund["amount_minor"], refund["state"]) for refund in payment["refunds"]] == [
             (400, "done"),
             (600, "done"),
         ]
-        assert (await house.organizer.get(f"{path}/payments/{second}")).json()["refunds"] == []
-        balance = unwrapped(await house.organizer.get(path))["payment"]
+        assert (await platform.organizer.get(f"{path}/payments/{second}")).json()["refunds"] == []
+        balance = unwrapped(await platform.organizer.get(path))["payment"]
         assert (balance["total_minor"], balance["due_minor"]) == (1500, 0)
 
 
 async def test_an_event_with_a_seating_plan_needs_no_pools():
     """Without a plan, `pools` is still required."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         body = EVENT | {"categories": [{"key": "seat", "pools": ["front"]}]}
         del body["pools"]
-        refused = await house.organizer.post("/v1/events", json=body)
+        refused = await platform.organizer.post("/v1/events", json=body)
         assert [error["field"] for error in refused.json()["errors"]] == ["/pools"]
-        created = await house.organizer.post("/v1/events", json=body | {"hall": "[front]\nA-B: 1-8"})
+        created = await platform.organizer.post("/v1/events", json=body | {"hall": "[front]\nA-B: 1-8"})
         assert created.json()["pools"] == [{"key": "front", "capacity": 16}]

@@ -22,18 +22,22 @@ from schemathesis.specs.openapi import checks
 from tests.support.api.scenarios import ALL_SCENARIOS
 from tests.support.api.server import Server, serving
 from tests.support.api.walking import Walk, play
-from tests.support.house import House
+from tests.support.platform import Platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-STREAMS = "watch"  # streams never end, so only scenarios read them, up to the first event
+STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)  # of each operation
 WITH_EDGES = ("register",)
 """Public operations that are also tested with edge cases (up to 1,500 requests). With --full, all are."""
-UNHURRIED = [HealthCheck.function_scoped_fixture, HealthCheck.too_slow, HealthCheck.filter_too_much]
-ALWAYS = [
+SUPPRESSED_HEALTH_CHECKS = [
+    HealthCheck.function_scoped_fixture,
+    HealthCheck.too_slow,
+    HealthCheck.filter_too_much,
+]
+CONFORMANCE_CHECKS = [
     not_a_server_error,
     checks.status_code_conformance,
     checks.content_type_conformance,
@@ -52,11 +56,11 @@ REQUEST_PARTS = ("method", "url", "params", "headers", "data", "json", "files")
     "application/vnd.oasis.opendocument.spreadsheet",
     "application/vnd.ms-excel",
 )
-def as_it_is(_, value):
+def serialize_verbatim(_, value):
     return value.encode() if isinstance(value, str) else repr(value).encode()
 
 
-def each_body_once(description):
+def deduplicate_bodies(description):
     """Remove request bodies that differ from another of the same operation only by media type."""
     for methods in description["paths"].values():
         for operation in methods.values():
@@ -68,7 +72,7 @@ def each_body_once(description):
 
 
 # The description does not depend on who serves it, so each operation can be a test of its own.
-DESCRIPTION = each_body_once(House(console=ConsolePorts(MemoryMembers())).service.description)
+DESCRIPTION = deduplicate_bodies(Platform(console=ConsolePorts(MemoryMembers())).service.description)
 OPERATIONS = {
     operation["operationId"]: operation
     for methods in DESCRIPTION["paths"].values()
@@ -77,7 +81,7 @@ OPERATIONS = {
 PUBLIC = [
     name
     for name, operation in OPERATIONS.items()
-    if operation.get("security") != [{"organizer": []}] and not name.startswith(STREAMS)
+    if operation.get("security") != [{"organizer": []}] and not name.startswith(STREAM_PREFIX)
 ]
 _turns = itertools.count()
 
@@ -95,7 +99,7 @@ def api():
     return schemathesis.openapi.from_dict(DESCRIPTION)
 
 
-def aim(case, server: Server) -> None:
+def use_existing_ids(case, server: Server) -> None:
     """Give every second request the ids of existing objects, since generated ids only produce 404."""
     turn = next(_turns)
     if turn % 2:
@@ -130,7 +134,7 @@ def generate(api, operation: str, examples: int, *, edges: bool) -> list[schemat
         test_func=collect,
         given_kwargs={},
         feedback=FeedbackSources(),
-        explicit_settings=settings(max_examples=examples, suppress_health_check=UNHURRIED),
+        explicit_settings=settings(max_examples=examples, suppress_health_check=SUPPRESSED_HEALTH_CHECKS),
     )()
     return cases
 
@@ -175,7 +179,8 @@ class FuzzingWalk(Walk):
         if step.operation.name != self.operation:
             return await step.send()
         statuses = [
-            await self._send(step, self._aim(step, case, turn)) for turn, case in enumerate(self.cases)
+            await self._send(step, self._mix_with_valid_request(step, case, turn))
+            for turn, case in enumerate(self.cases)
         ]
         if not any(200 <= status < 300 for status in statuses):
             response = await step.send()
@@ -184,7 +189,7 @@ class FuzzingWalk(Walk):
         raise Finished
 
     @staticmethod
-    def _aim(step, case, turn):
+    def _mix_with_valid_request(step, case, turn):
         """Give three of four requests existing ids, and two of those also parts of the valid request."""
         if turn % 4 != 3:
             case.path_parameters = {name: step.params[name] for name in case.path_parameters or {}}
@@ -200,9 +205,11 @@ class FuzzingWalk(Walk):
     @staticmethod
     def _validate(step, case, response):
         """Schemathesis applies a stream's schema to each event. Ours is that of the whole body: text."""
-        is_stream = step.operation.name.startswith(STREAMS)
+        is_stream = step.operation.name.startswith(STREAM_PREFIX)
         excluded = [checks.response_schema_conformance] if is_stream and response.is_success else []
-        case.validate_response(response, checks=[check for check in ALWAYS if check not in excluded])
+        case.validate_response(
+            response, checks=[check for check in CONFORMANCE_CHECKS if check not in excluded]
+        )
 
     async def _send(self, step, case) -> int:
         options = case.as_transport_kwargs(base_url="http://house")
@@ -235,5 +242,5 @@ def test_every_operation_conforms_to_openapi_description(api, operation, scenari
 @pytest.mark.parametrize("operation", PUBLIC)
 def test_public_operations_conform_over_http_without_api_key(api, operation, server, full):
     for case in generate(api, operation, max(2, EXAMPLES // 2), edges=full or operation in WITH_EDGES):
-        aim(case, server)
-        case.call_and_validate(base_url=server.url, checks=ALWAYS)
+        use_existing_ids(case, server)
+        case.call_and_validate(base_url=server.url, checks=CONFORMANCE_CHECKS)

@@ -9,8 +9,8 @@ import pytest
 
 from tests.support.api.scenarios import SCENARIOS
 from tests.support.api.walking import EXAMPLE, Walk
-from tests.support.house import strong_key
-from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.outages import in_simulated_time, simulated_platform
+from tests.support.platform import strong_key
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.registration import ConsolePorts
@@ -20,8 +20,8 @@ from veltrix.web.operations import Idempotency
 ONLY_REPLAYED_BY_ROW = "importRegistrations"
 
 
-def changing_operations(house):
-    routes = house.service.app.paths.endpoints
+def changing_operations(platform):
+    routes = platform.service.app.paths.endpoints
     return {
         operation.name: operation
         for route in routes
@@ -46,12 +46,12 @@ class RepeatingWalk(Walk):
 
         `other` is for commands, which validate a body first. Path parameters stay for later calls.
         """
-        operation = changing_operations(self.house)[name]
+        operation = changing_operations(self.platform)[name]
         self.visited.add(name)
         self.params |= params
         if body is EXAMPLE:
             body = operation.body[0].example if operation.body else None
-        client = self.house.public if public else self.house.organizer
+        client = self.platform.public if public else self.platform.organizer
 
         def send(key, body, query=""):
             headers = {"idempotency-key": key} if key else {}
@@ -117,16 +117,18 @@ class RepeatingWalk(Walk):
 
     async def _effects(self):
         """Return a snapshot of stored objects and record versions, ignoring those that may change anyway."""
-        house, members = self.house, self.house.externals.console.members
-        settings = house.notification_settings
+        platform, members = self.platform, self.platform.externals.console.members
+        settings = platform.notification_settings
         ignored = (KIND, "turn", "audit", "file-part", "file-erasures")
         versions = {
-            key: value.version for key, value in house.documents._documents.items() if key[1] not in ignored
+            key: value.version
+            for key, value in platform.documents._documents.items()
+            if key[1] not in ignored
         }
         existing = [versions, members._members, members._links, settings._endpoints, settings._secrets]
         counts = (
-            len(await house.ledger.facts(0, 0, 1000)),
-            len(await house.access.keys()),
+            len(await platform.ledger.facts(0, 0, 1000)),
+            len(await platform.access.keys()),
             len(settings._actions),
         )
         changes = {key: version for key, version in versions.items() if key[1] != "booking"}  # may progress
@@ -134,8 +136,8 @@ class RepeatingWalk(Walk):
 
     async def _forget_last_outcome(self):
         """Simulate a crash after the last request took effect but before its outcome was recorded."""
-        organizer, _, record_id = [key for key in self.house.documents._documents if key[1] == KIND][-1]
-        records = self.house.service.base.idempotency_keys._records
+        organizer, _, record_id = [key for key in self.platform.documents._documents if key[1] == KIND][-1]
+        records = self.platform.service.base.idempotency_keys._records
         record = await records.get(organizer, record_id)
         assert await records.change(record, msgspec.structs.replace(record.value, status=0, result=""))
 
@@ -148,7 +150,7 @@ async def test_every_operation_keeps_the_contract(generated):
     for scenario in SCENARIOS:
         provider = SimulatedProvider()
         console = ConsolePorts(MemoryMembers())
-        async with a_simulated_house(console=console, payment_providers={"stripe": provider}) as house:
-            house.organizer = house.client(await house.new_key("write", "door", "admin"))
-            await scenario(RepeatingWalk(house, provider, visited=visited, generated=generated))
-    assert visited == changing_operations(house).keys(), "add each new operation to a scenario"
+        async with simulated_platform(console=console, payment_providers={"stripe": provider}) as platform:
+            platform.organizer = platform.client(await platform.new_key("write", "door", "admin"))
+            await scenario(RepeatingWalk(platform, provider, visited=visited, generated=generated))
+    assert visited == changing_operations(platform).keys(), "add each new operation to a scenario"

@@ -9,10 +9,10 @@ import jsonschema_rs
 
 from tests.support.api.scenarios import ALL_SCENARIOS
 from tests.support.api.walking import Walk, api_operations, play
-from tests.support.house import House, a_house, strong_key
 from tests.support.invoices.business import SELLER
+from tests.support.platform import Platform, running_platform, strong_key
 from tests.support.series.bookings import booking
-from tests.support.series.series import a_series, dates
+from tests.support.series.series import create_weekly_series, dates
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_tags import tags_of
@@ -34,7 +34,7 @@ class RuleWalk(Walk):
 
     async def visit(self, step):
         operation = step.operation
-        methods = self.house.service.app.paths.find(step.path)[0].operations
+        methods = self.platform.service.app.paths.find(step.path)[0].operations
         is_editable = "GET" in methods and not methods.keys().isdisjoint({"PUT", "PATCH"})
         if operation.method == "GET":
             return await self._read(step) if step.path.startswith("/v1/") else await step.send()
@@ -53,7 +53,7 @@ class RuleWalk(Walk):
 
     async def _check_dry_run(self, step):
         """A dry run appends no command, and is refused unless the operation declares it in that place."""
-        operation, appended = step.operation, await self.house.appended()
+        operation, appended = step.operation, await self.platform.appended()
         attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
         if step.body is None or isinstance(step.body, dict):
             body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": strong_key()}
@@ -67,18 +67,18 @@ class RuleWalk(Walk):
                 operation.name,
                 response.text,
             )
-        assert await self.house.appended() == appended, operation.name
+        assert await self.platform.appended() == appended, operation.name
 
     async def _check_location(self, step, location):
-        route, _ = self.house.service.app.paths.find(
-            location.removeprefix(self.house.service.settings.base_url)
+        route, _ = self.platform.service.app.paths.find(
+            location.removeprefix(self.platform.service.settings.base_url)
         )
         assert route.operations, (step.operation.name, location)
         if "GET" in route.operations:
             assert (await step.client.get(location)).is_success, (step.operation.name, location)
 
     async def _read(self, step):
-        name, ledger, barriers = step.operation.name, self.house.ledger, []
+        name, ledger, barriers = step.operation.name, self.platform.ledger, []
         assert (await step.send({"consistency": "weak"})).status_code == 400, name
 
         async def barrier():
@@ -129,25 +129,25 @@ def test_every_operation_follows_the_rules():
     has no effect."""
     walks = [play(scenario, RuleWalk) for scenario in ALL_SCENARIOS]
     visited = {name for walk in walks for name in walk.visited}
-    assert visited == api_operations(walks[0].house).keys(), "add each new operation to a scenario"
+    assert visited == api_operations(walks[0].platform).keys(), "add each new operation to a scenario"
     paged = {name for walk in walks for name in walk.paged}
     assert paged >= {"getHistory", "listDrafts", "listFacts", "listKeys", "listPayouts", "listOtherDates"}
 
 
 async def test_a_dry_run_in_any_spelling_cancels_no_event():
     """A request that declines the dry run is carried out."""
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event()}"
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event()}"
         for query in ("dry_run", "dry_run=1", "a=b&dryRun=True", "dry-run=yes", "dry%5Frun=true"):
-            assert (await house.organizer.post(f"{path}/cancel?{query}")).status_code == 400, query
-        assert (await house.organizer.get(path)).json()["status"] == "open"
-        response = await house.organizer.post(f"{path}/cancel?dry_run=false&a=b", json={"dry_run": False})
+            assert (await platform.organizer.post(f"{path}/cancel?{query}")).status_code == 400, query
+        assert (await platform.organizer.get(path)).json()["status"] == "open"
+        response = await platform.organizer.post(f"{path}/cancel?dry_run=false&a=b", json={"dry_run": False})
         assert response.json()["status"] == "cancelled"
 
 
 def test_every_operation_has_a_topic():
     """The size limit prevents a catch-all tag."""
-    operations = api_operations(House(console=ConsolePorts(MemoryMembers())))
+    operations = api_operations(Platform(console=ConsolePorts(MemoryMembers())))
     topics = {name: tags_of(operation)[-1] for name, operation in operations.items()}
     assert max(Counter(topics.values()).values()) <= TOPIC_MAX_OPERATIONS
     assert [topics[name] for name in ("payOnline", "listInvoices", "getSeries")] == [
@@ -159,11 +159,11 @@ def test_every_operation_has_a_topic():
 
 async def test_only_one_of_concurrent_edits_succeeds():
     """Edits with the same ETag exclude each other, and the ETag of a series ignores its counters."""
-    async with a_house() as house:
-        path = f"/v1/series/{await a_series(house)}"
-        headers = {"if-match": (await house.organizer.get(path)).headers["etag"]}
+    async with running_platform() as platform:
+        path = f"/v1/series/{await create_weekly_series(platform)}"
+        headers = {"if-match": (await platform.organizer.get(path)).headers["etag"]}
         edits = [
-            house.organizer.patch(path, json={"changeable_until": hours}, headers=headers)
+            platform.organizer.patch(path, json={"changeable_until": hours}, headers=headers)
             for hours in (1, 2, 3)
         ]
         assert sorted(response.status_code for response in await asyncio.gather(*edits)) == [200, 412, 412]
@@ -171,38 +171,42 @@ async def test_only_one_of_concurrent_edits_succeeds():
 
 async def test_paging_skips_nothing_while_items_are_removed():
     """A client that deletes what it has read gets every item. A cursor whose item is gone is refused."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         for number in range(4):
-            await house.organizer.post("/v1/endpoints", json={"url": f"https://crm.example.org/{number}"})
-        ids = [item["id"] for item in (await house.organizer.get("/v1/endpoints")).json()["items"]]
-        query = {"cursor": (await house.organizer.get("/v1/endpoints?limit=1")).json()["next_cursor"]}
-        await house.organizer.delete(f"/v1/endpoints/{ids[0]}")
-        rest = (await house.organizer.get("/v1/endpoints", params=query)).json()
+            await platform.organizer.post("/v1/endpoints", json={"url": f"https://crm.example.org/{number}"})
+        ids = [item["id"] for item in (await platform.organizer.get("/v1/endpoints")).json()["items"]]
+        query = {"cursor": (await platform.organizer.get("/v1/endpoints?limit=1")).json()["next_cursor"]}
+        await platform.organizer.delete(f"/v1/endpoints/{ids[0]}")
+        rest = (await platform.organizer.get("/v1/endpoints", params=query)).json()
         assert [item["id"] for item in rest["items"]] == ids[1:]
-        await house.organizer.delete(f"/v1/endpoints/{ids[1]}")
+        await platform.organizer.delete(f"/v1/endpoints/{ids[1]}")
         assert (
-            (await house.organizer.get("/v1/endpoints", params=query)).json()["type"].endswith(":bad_cursor")
+            (await platform.organizer.get("/v1/endpoints", params=query))
+            .json()["type"]
+            .endswith(":bad_cursor")
         )
 
 
 async def test_the_dates_of_a_booking_name_their_registrations():
     """Organizers need the id for every operation that a link may not call."""
-    async with a_house() as house:
-        event_ids = [occurrence["event"] for occurrence in await dates(house, await a_series(house))]
-        response = await house.organizer.post("/v1/bookings", json=booking(event_ids[:2]))
+    async with running_platform() as platform:
+        event_ids = [
+            occurrence["event"] for occurrence in await dates(platform, await create_weekly_series(platform))
+        ]
+        response = await platform.organizer.post("/v1/bookings", json=booking(event_ids[:2]))
         for date, event_id in zip(response.json()["dates"], event_ids[:2], strict=True):
-            registration = (await house.organizer.get(f"/v1/registrations/{date['registration']}")).json()
+            registration = (await platform.organizer.get(f"/v1/registrations/{date['registration']}")).json()
             assert registration["registration"]["event"] == event_id
 
 
 async def test_the_schema_of_invoice_details_requires_what_the_server_does():
-    async with a_house() as house:
-        schema = house.service.description["components"]["schemas"]["InvoiceDetails"]
+    async with running_platform() as platform:
+        schema = platform.service.description["components"]["schemas"]["InvoiceDetails"]
         for receipts, left_out in product((False, True), SELLER):
             body = {name: value for name, value in SELLER.items() if name != left_out} | {
                 "receipts": receipts
             }
-            response = await house.organizer.put("/v1/invoice-details", json=body)
+            response = await platform.organizer.put("/v1/invoice-details", json=body)
             is_complete = not any(
                 error["fault"] == "is missing" for error in response.json().get("errors", ())
             )

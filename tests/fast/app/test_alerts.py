@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from tests.support.conformance.notice_examples import notice, plan
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.adapters.memory.notices import MemoryNotices
 from veltrix.adapters.system import SystemClock
 from veltrix.app.problems.alerts import OperatorAlerts
@@ -32,7 +32,7 @@ DISK = Diagnosis("disk", "the disk is nearly full: 9 MiB", "free some space")
 BEGUN, ENDED = "Problem: the disk is nearly full", "Resolved: the disk is nearly full"
 
 
-class Operator:
+class AlertHarness:
     """Runs `OperatorAlerts` and records the subjects that each destination receives."""
 
     def __init__(self, store):
@@ -52,7 +52,7 @@ class Operator:
             raise Unavailable("refused")
         self.received[name].append(subject)
 
-    async def has(self, *problems, rounds=2 * limits.ALERT_ROUNDS):
+    async def run_rounds(self, *problems, rounds=2 * limits.ALERT_ROUNDS):
         """Run alert rounds while these problems exist, and return all subjects sent to the chat."""
         self.problems = problems
         for _ in range(rounds):
@@ -62,58 +62,60 @@ class Operator:
 
 @pytest.fixture
 def operator(tmp_path):
-    return Operator(AnnouncedFile(tmp_path / "announced.json"))
+    return AlertHarness(AnnouncedFile(tmp_path / "announced.json"))
 
 
 async def test_short_changes_and_new_details_are_not_announced(operator):
     """A problem that gets worse has not ended."""
-    await operator.has(DISK, rounds=limits.ALERT_ROUNDS - 1)
-    assert await operator.has() == []
-    await operator.has(DISK)
-    await operator.has(rounds=limits.ALERT_ROUNDS - 1)
-    assert await operator.has(Diagnosis("disk", "the disk is full")) == [BEGUN]
-    await operator.has()
-    assert await operator.has(DISK) == [BEGUN, ENDED, BEGUN]
+    await operator.run_rounds(DISK, rounds=limits.ALERT_ROUNDS - 1)
+    assert await operator.run_rounds() == []
+    await operator.run_rounds(DISK)
+    await operator.run_rounds(rounds=limits.ALERT_ROUNDS - 1)
+    assert await operator.run_rounds(Diagnosis("disk", "the disk is full")) == [BEGUN]
+    await operator.run_rounds()
+    assert await operator.run_rounds(DISK) == [BEGUN, ENDED, BEGUN]
 
 
 async def test_restart_repeats_no_alert_and_announces_resolution(operator):
     """Covers the file store and the cluster's record store. A check without a result resolves nothing."""
-    async with a_house() as house:
-        ports = house.service.base.ports
-        records = RecordStore(ports.documents, house.service.base.signer, ports.entropy, KIND, Announced)
-        for harness in (operator, Operator(AnnouncedRecord(records, ports.clock))):
-            await harness.has(DISK)
+    async with running_platform() as platform:
+        ports = platform.service.base.ports
+        records = RecordStore(ports.documents, platform.service.base.signer, ports.entropy, KIND, Announced)
+        for harness in (operator, AlertHarness(AnnouncedRecord(records, ports.clock))):
+            await harness.run_rounds(DISK)
             harness.restart()
-            await harness.has(DISK)
+            await harness.run_rounds(DISK)
             harness.restart({ProblemKind.DISK: None})
-            assert await harness.has() == [BEGUN]
+            assert await harness.run_rounds() == [BEGUN]
             harness.restart()
-            assert await harness.has() == [BEGUN, ENDED]
+            assert await harness.run_rounds() == [BEGUN, ENDED]
 
 
 async def test_a_failing_destination_catches_up_alone(operator):
     """The heartbeat pauses only while all destinations fail."""
-    await operator.has(DISK, rounds=limits.ALERT_ROUNDS - 1)
+    await operator.run_rounds(DISK, rounds=limits.ALERT_ROUNDS - 1)
     operator.failing = {"chat", "mail"}
     operator.heartbeat.reset_mock()
-    assert (await operator.has(DISK), operator.heartbeat.called) == ([], False)
+    assert (await operator.run_rounds(DISK), operator.heartbeat.called) == ([], False)
     operator.failing = {"mail"}
-    assert (await operator.has(DISK), operator.heartbeat.called) == ([BEGUN], True)
+    assert (await operator.run_rounds(DISK), operator.heartbeat.called) == ([BEGUN], True)
     operator.failing = set()
-    await operator.has()
+    await operator.run_rounds()
     assert operator.received == {"chat": [BEGUN, ENDED], "mail": [BEGUN, ENDED]}
 
 
 async def test_a_disk_that_cannot_be_written_repeats_no_alert(tmp_path):
     """The process remembers what it could not store."""
-    assert await Operator(AnnouncedFile(tmp_path / "missing" / "announced.json")).has(DISK) == [BEGUN]
+    assert await AlertHarness(AnnouncedFile(tmp_path / "missing" / "announced.json")).run_rounds(DISK) == [
+        BEGUN
+    ]
 
 
 async def test_same_kind_of_problem_is_announced_per_organizer(operator):
     first, second = (Diagnosis("payments", f"key of {name}: refused") for name in ("acme", "club"))
-    await operator.has(first)
-    await operator.has(first, second)
-    assert await operator.has(second) == [
+    await operator.run_rounds(first)
+    await operator.run_rounds(first, second)
+    assert await operator.run_rounds(second) == [
         "Problem: key of acme",
         "Problem: key of club",
         "Resolved: key of acme",

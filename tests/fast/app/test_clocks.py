@@ -18,15 +18,15 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.log import Record
 
 DAY_S = 24 * 3600
-small = st.integers(-2, 2)
+small_offsets = st.integers(-2, 2)
 
 
-@given(st.lists(small, min_size=2, max_size=8), st.integers(-(10**9), 10**9), st.integers(0, 8))
+@given(st.lists(small_offsets, min_size=2, max_size=8), st.integers(-(10**9), 10**9), st.integers(0, 8))
 def test_one_wrong_clock_is_outvoted(right: list[int], wrong: int, position: int):
     assert abs(agreed([*right[:position], wrong, *right[position:]])) <= 2
 
 
-@given(st.lists(small, min_size=2, max_size=8), st.integers(-(10**9), 10**9))
+@given(st.lists(small_offsets, min_size=2, max_size=8), st.integers(-(10**9), 10**9))
 def test_agreeing_processes_outvote_wrong_database_clock(others: list[int], ahead_s: int):
     assert abs(agreed([ahead_s + offset for offset in others]) - ahead_s) <= 4
 
@@ -35,7 +35,7 @@ def test_single_process_follows_database_clock():
     assert agreed([DAY_S]) == agreed([-DAY_S]) == agreed([]) == 0
 
 
-def comparison(ahead_s: int, others: list[int]) -> ClockComparison:
+def make_comparison(ahead_s: int, others: list[int]) -> ClockComparison:
     """Return the clock comparison of a process that is `ahead_s` ahead of the database.
 
     `others` are the offsets that other processes report.
@@ -48,7 +48,7 @@ def comparison(ahead_s: int, others: list[int]) -> ClockComparison:
 
 
 async def test_wrong_clock_is_logged_once_and_corrected_until_it_recovers(caplog: pytest.LogCaptureFixture):
-    process = comparison(DAY_S, [0, 1])
+    process = make_comparison(DAY_S, [0, 1])
     for _ in range(3):
         await process.compare()
     off_ms = time.time() * 1000 - DAY_S * 1000 - process.clock.now_ms()
@@ -58,27 +58,27 @@ async def test_wrong_clock_is_logged_once_and_corrected_until_it_recovers(caplog
     assert (
         diagnosis.problem == "the clock of this machine is 86,400 s ahead of most others, whose time is used"
     )
-    process.ledger_ms = comparison(0, []).ledger_ms
+    process.ledger_ms = make_comparison(0, []).ledger_ms
     await process.compare()
     assert abs(time.time() * 1000 - process.clock.now_ms()) < 5_000
     assert [record.getMessage().split()[0] for record in caplog.records] == ["clock_wrong"]
 
 
 async def test_wrong_database_clock_is_measured_but_does_not_change_process_time():
-    process = comparison(-DAY_S, [-DAY_S, -DAY_S + 1])
+    process = make_comparison(-DAY_S, [-DAY_S, -DAY_S + 1])
     await process.compare()
     assert abs(time.time() * 1000 - process.clock.now_ms()) < 5_000
     assert abs(process.clock.ledger_ahead_s - DAY_S) <= 2
 
 
 async def test_small_clock_differences_are_ignored():
-    process = comparison(4, [0, 0])
+    process = make_comparison(4, [0, 0])
     await process.compare()
     assert (process.clock.ahead_s, process.clock.ledger_ahead_s) == (0, 0)
 
 
 async def test_last_offset_is_kept_while_database_is_unavailable():
-    process = comparison(DAY_S, [0, 1])
+    process = make_comparison(DAY_S, [0, 1])
     await process.compare()
 
     async def unavailable() -> int:
@@ -120,7 +120,7 @@ async def test_clock_jump_is_logged_and_counted_unless_small(
     )
 
 
-class Readings:
+class FakeClock:
     def __init__(self, ms: int) -> None:
         self.ms = ms
 
@@ -132,7 +132,7 @@ class Readings:
 
 
 async def test_wrong_broker_clock_is_reported_once_per_partition(caplog: pytest.LogCaptureFixture):
-    local_clock, broker_clock = Readings(10**12), Readings(10**12 + 2_000)
+    local_clock, broker_clock = FakeClock(10**12), FakeClock(10**12 + 2_000)
     log = TimedLog(MemoryLog(2, clock=broker_clock), local_clock)
     await log.append(0, Record(b"{}"))
     assert list(log.diagnose()) == []

@@ -17,8 +17,8 @@ from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 
 TIMEOUT_S = 30
-FAST = ConnectionLimits(100, 100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05)
-PATIENT = replace(FAST, headers_s=600, idle_s=600)
+SHORT_TIMEOUTS = ConnectionLimits(100, 100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05)
+LONG_TIMEOUTS = replace(SHORT_TIMEOUTS, headers_s=600, idle_s=600)
 REQUEST = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n"
 
 
@@ -53,7 +53,7 @@ async def serving(connection_limits, app=None):
                     writer.transport.abort()
 
 
-async def answered(connection) -> bytes:
+async def request_status(connection) -> bytes:
     """Send a request and return the status line of the response."""
     reader, writer = connection
     writer.write(REQUEST)
@@ -63,7 +63,7 @@ async def answered(connection) -> bytes:
     return head.partition(b"\r\n")[0]
 
 
-def counted(metrics, reason):
+def closed_count(metrics, reason):
     """Return how many connections were closed early for this reason."""
     page = metrics.page()[0].decode()
     line = next(line for line in page.splitlines() if f'closed_total{{reason="{reason}"}}' in line)
@@ -72,17 +72,17 @@ def counted(metrics, reason):
 
 @pytest.mark.parametrize("first", [b"", REQUEST], ids=["at once", "after a request"])
 async def test_incomplete_headers_time_out_with_408(first):
-    async with serving(replace(FAST, idle_s=600)) as (connect, metrics):
+    async with serving(replace(SHORT_TIMEOUTS, idle_s=600)) as (connect, metrics):
         reader, writer = await connect()
         if first:
-            assert await answered((reader, writer)) == b"HTTP/1.1 200 OK"
+            assert await request_status((reader, writer)) == b"HTTP/1.1 200 OK"
         writer.write(b"GET / HTTP/1.1\r\nx-more: 1\r\n")
         assert (await reader.read()).startswith(b"HTTP/1.1 408 Request Timeout\r\n")
-        assert counted(metrics, "slow") == 1
+        assert closed_count(metrics, "slow") == 1
 
 
 async def test_steadily_trickling_headers_time_out():
-    async with serving(replace(FAST, idle_s=600)) as (connect, metrics):
+    async with serving(replace(SHORT_TIMEOUTS, idle_s=600)) as (connect, metrics):
         reader, writer = await connect()
         writer.write(b"GET / HTTP/1.1\r\n")
         receiving = asyncio.ensure_future(reader.read())
@@ -90,25 +90,25 @@ async def test_steadily_trickling_headers_time_out():
             writer.write(b"x-more: 1\r\n")
             await asyncio.wait([receiving], timeout=0.01)
         await asyncio.gather(receiving, return_exceptions=True)  # reset, if a line came after the answer
-        assert counted(metrics, "slow") == 1
+        assert closed_count(metrics, "slow") == 1
 
 
 @pytest.mark.parametrize("sent", [b"", b"\r\n", REQUEST], ids=["silent", "empty lines", "after a request"])
 async def test_idle_connections_are_closed(sent):
     """No response is sent, because a browser would mistake it for the response to its next request."""
-    async with serving(replace(FAST, headers_s=600)) as (connect, metrics):
+    async with serving(replace(SHORT_TIMEOUTS, headers_s=600)) as (connect, metrics):
         reader, writer = await connect()
         if sent == REQUEST:
-            assert await answered((reader, writer)) == b"HTTP/1.1 200 OK"
+            assert await request_status((reader, writer)) == b"HTTP/1.1 200 OK"
         else:
             writer.write(sent)
         assert await reader.read() == b""
-        assert counted(metrics, "slow") == 0
+        assert closed_count(metrics, "slow") == 0
 
 
 async def test_proxies_keep_idle_connections():
     """A proxy may send a request at any time, which must not race with the connection closing."""
-    proxy_limits = replace(FAST, trusted=("127.0.0.1/32",), proxy_idle_s=600)
+    proxy_limits = replace(SHORT_TIMEOUTS, trusted=("127.0.0.1/32",), proxy_idle_s=600)
     async with serving(proxy_limits) as (connect, _):
         reader, writer = await connect()
         other, _ = await connect("127.0.0.2")
@@ -126,12 +126,12 @@ async def test_connection_is_closed_when_client_stops_reading():
             await send({"type": "http.response.body", "body": bytes(1_000_000), "more_body": True})
         gone.set()
 
-    async with serving(FAST, large) as (connect, metrics):
+    async with serving(SHORT_TIMEOUTS, large) as (connect, metrics):
         _, writer = await connect()
         writer.transport.pause_reading()
         writer.write(REQUEST)
         await gone.wait()
-        assert counted(metrics, "slow") == 1
+        assert closed_count(metrics, "slow") == 1
 
 
 async def test_slow_handler_does_not_trigger_client_timeouts():
@@ -142,8 +142,8 @@ async def test_slow_handler_does_not_trigger_client_timeouts():
         await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
-    async with serving(FAST, waiting) as (connect, _):
-        slow = asyncio.ensure_future(answered(await connect()))
+    async with serving(SHORT_TIMEOUTS, waiting) as (connect, _):
+        slow = asyncio.ensure_future(request_status(await connect()))
         await called.wait()
         idle, _ = await connect()
         assert await idle.read() == b""  # the limits have passed
@@ -153,7 +153,7 @@ async def test_slow_handler_does_not_trigger_client_timeouts():
 
 async def test_endless_headers_are_refused():
     """Headers are kept in memory until they are complete."""
-    async with serving(PATIENT) as (connect, _):
+    async with serving(LONG_TIMEOUTS) as (connect, _):
         reader, writer = await connect()
         writer.write(b"GET / HTTP/1.1\r\nx: ")
         for _ in range(65):
@@ -172,36 +172,39 @@ async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
         await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
-    async with serving(replace(PATIENT, per_address=3), waiting) as (connect, metrics):
-        clients = [asyncio.ensure_future(answered(await connect())) for _ in range(3)]
+    async with serving(replace(LONG_TIMEOUTS, per_address=3), waiting) as (connect, metrics):
+        clients = [asyncio.ensure_future(request_status(await connect())) for _ in range(3)]
         for _ in clients:
             await called.acquire()
-        assert await answered(await connect()) == b"HTTP/1.1 429 Too Many Requests"
-        assert counted(metrics, "address") == 1
+        assert await request_status(await connect()) == b"HTTP/1.1 429 Too Many Requests"
+        assert closed_count(metrics, "address") == 1
         release.set()
         assert await asyncio.gather(*clients) == [b"HTTP/1.1 200 OK"] * 3
-        assert await answered(await connect("127.0.0.2")) == b"HTTP/1.1 200 OK"
-        assert counted(metrics, "address") == 1
-        while await answered(await connect()) != b"HTTP/1.1 200 OK":
+        assert await request_status(await connect("127.0.0.2")) == b"HTTP/1.1 200 OK"
+        assert closed_count(metrics, "address") == 1
+        while await request_status(await connect()) != b"HTTP/1.1 200 OK":
             pass
 
 
 async def test_trusted_proxy_is_exempt_from_per_address_limit():
-    async with serving(replace(PATIENT, per_address=3, trusted=("127.0.0.0/30",))) as (connect, metrics):
+    async with serving(replace(LONG_TIMEOUTS, per_address=3, trusted=("127.0.0.0/30",))) as (
+        connect,
+        metrics,
+    ):
         clients = [await connect("127.0.0.3") for _ in range(10)]
-        assert [await answered(client) for client in clients] == [b"HTTP/1.1 200 OK"] * 10
-        assert counted(metrics, "address") == 0
+        assert [await request_status(client) for client in clients] == [b"HTTP/1.1 200 OK"] * 10
+        assert closed_count(metrics, "address") == 0
 
 
 async def test_full_server_evicts_idle_connections_and_logs_once():
-    async with serving(replace(PATIENT, most=20)) as (connect, metrics):
+    async with serving(replace(LONG_TIMEOUTS, most=20)) as (connect, metrics):
         with captured() as lines:
             clients = [await connect() for _ in range(20)]
             for _, writer in clients:
                 writer.write(b"GET / HTTP/1.1\r\n")
-            while await answered(await connect()) != b"HTTP/1.1 200 OK":
+            while await request_status(await connect()) != b"HTTP/1.1 200 OK":
                 pass
-        assert counted(metrics, "full") >= 1
+        assert closed_count(metrics, "full") >= 1
         warnings = [line for line in lines if line["message"] == "connections_limited"]
         assert [(line["reason"], line["most"]) for line in warnings] == [("full", 20)]
         assert "\nveltrix_http_connections_limited 1.0\n" in metrics.page()[0].decode()
@@ -222,12 +225,12 @@ def test_waiting_connections_are_accepted_together():
 
     async def steps_for(count):
         metrics, steps = Metrics(), 0
-        connections = Connections(PATIENT, metrics)
+        connections = Connections(LONG_TIMEOUTS, metrics)
         with listen_on("http", "127.0.0.1", 0, 100) as listener, ExitStack() as clients:
             async with served(PlainTextResponse(""), [listener], 100, metrics, connections):
                 for _ in range(count):
                     clients.enter_context(socket.create_connection(listener.getsockname()))
-                while connections.room() > PATIENT.most - count:
+                while connections.room() > LONG_TIMEOUTS.most - count:
                     steps += 1
                     await asyncio.sleep(0)
         return steps

@@ -73,7 +73,7 @@ def test_a_lost_reply_does_not_keep_a_rush_alive():
     assert commands.most(1.6) == 0
 
 
-async def connected(handlers: dict[str, Any]) -> tuple[Link, Link]:
+async def create_link_pair(handlers: dict[str, Any]) -> tuple[Link, Link]:
     """Return both ends of a link. The second end serves `handlers`."""
     loop = asyncio.get_running_loop()
     ends = []
@@ -91,7 +91,7 @@ async def test_concurrent_appends_are_batched_per_partition_in_order():
         requests.append(value)
         return 100 * value[0], 5
 
-    client, server = await connected({"append": append})
+    client, server = await create_link_pair({"append": append})
     log = FarLog(client, LogIdentity("log", 2, 0))
     values = [(0, b"a"), (1, b"b"), (0, b"c")]
     results = await asyncio.gather(
@@ -108,7 +108,7 @@ async def test_failed_batch_raises_separate_error_for_each_remaining_caller():
     async def append(_: Any) -> tuple[int, int]:
         raise OutcomeUnknown("the disk")
 
-    client, server = await connected({"append": append})
+    client, server = await create_link_pair({"append": append})
     log = FarLog(client, LogIdentity("log", 1, 0))
     first, second, third = (asyncio.create_task(log.append(0, Record(b"a"))) for _ in range(3))
     await asyncio.sleep(0)
@@ -120,7 +120,7 @@ async def test_failed_batch_raises_separate_error_for_each_remaining_caller():
     server.close()
 
 
-def facts_of(*numbers: int) -> list[NumberedFact]:
+def make_facts(*numbers: int) -> list[NumberedFact]:
     long_reason = "a title that is long enough to be noticed " * 5
     return [
         NumberedFact(
@@ -136,7 +136,7 @@ def facts_of(*numbers: int) -> list[NumberedFact]:
     ]
 
 
-def replies_about(facts: list[NumberedFact]) -> list[Reply]:
+def make_replies(facts: list[NumberedFact]) -> list[Reply]:
     """Return a reply for each fact, plus one reply without a fact."""
     replies = [Reply(Decision(0, fact.offset, Outcome.ACCEPTED, 7, 7, fact.command), fact) for fact in facts]
     return [*replies, Reply(Decision(0, 99, Outcome.DUPLICATE, 7, 7, "cmd"), None)]
@@ -144,10 +144,10 @@ def replies_about(facts: list[NumberedFact]) -> list[Reply]:
 
 def test_each_process_gets_every_fact_once():
     """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
-    outgoing, facts = Outgoing(), facts_of(1, 2, 3, 4)
+    outgoing, facts = Outgoing(), make_facts(1, 2, 3, 4)
     first, second = Incoming(), Incoming()
-    assert first.replies(outgoing.replies("a", replies_about(facts[:2]))) == replies_about(facts[:2])
-    assert second.replies(outgoing.replies("b", replies_about(facts[3:]))) == replies_about(facts[3:])
+    assert first.replies(outgoing.replies("a", make_replies(facts[:2]))) == make_replies(facts[:2])
+    assert second.replies(outgoing.replies("b", make_replies(facts[3:]))) == make_replies(facts[3:])
     batch = Published(0, facts, 20)
     to_first, to_second, to_third = outgoing.published(batch, ["a", "b", "c"])
     assert first.published(to_first) == second.published(to_second) == Incoming().published(to_third) == batch
@@ -158,11 +158,11 @@ def test_each_process_gets_every_fact_once():
 
 
 def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
-    outgoing, facts = Outgoing(), facts_of(1, 2, 3)
-    lost = outgoing.replies("a", replies_about(facts[1:2]))
+    outgoing, facts = Outgoing(), make_facts(1, 2, 3)
+    lost = outgoing.replies("a", make_replies(facts[1:2]))
     assert Incoming().published(outgoing.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
     assert lost
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 2)
-    for fact in facts_of(*range(10, 20)):
-        outgoing.replies("a", replies_about([fact]))
+    for fact in make_facts(*range(10, 20)):
+        outgoing.replies("a", make_replies([fact]))
     assert len(outgoing._sent) <= 3

@@ -11,13 +11,13 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.house import a_house, quick
+from tests.support.platform import quick, running_platform
 from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.http_server import listen_on, served
 from veltrix.observability.metrics import NullMetrics
 
 TIMEOUT_S = 30
-PATIENT = ConnectionLimits(100, 100, headers_s=600, idle_s=600)
+LONG_TIMEOUTS = ConnectionLimits(100, 100, headers_s=600, idle_s=600)
 CHUNK = 10_000
 
 
@@ -53,7 +53,7 @@ async def connected(app=echo):
     """Serve the app, and yield the reader and writer of a connection to it."""
     with listen_on("http", "127.0.0.1", 0, 100) as listener:
         port = listener.getsockname()[1]
-        connections = Connections(PATIENT, NullMetrics())
+        connections = Connections(LONG_TIMEOUTS, NullMetrics())
         async with asyncio.timeout(TIMEOUT_S), served(app, [listener], 100, NullMetrics(), connections):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=2**20)
             try:
@@ -62,7 +62,7 @@ async def connected(app=echo):
                 writer.transport.abort()
 
 
-async def read(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
+async def read_response(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
     """Return the status, headers and body of the next response."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().splitlines()
     headers = dict(line.lower().split(": ", 1) for line in head[1:] if line)
@@ -81,7 +81,7 @@ async def read(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
     return status, headers, body.decode()
 
 
-def request(target="/", body=b"", method="POST", version="1.1", more=b"") -> bytes:
+def raw_request(target="/", body=b"", method="POST", version="1.1", more=b"") -> bytes:
     head = f"{method} {target} HTTP/{version}\r\nHost: x\r\nContent-Length: {len(body)}\r\n".encode()
     return head + more + b"\r\n" + body
 
@@ -91,8 +91,8 @@ def request(target="/", body=b"", method="POST", version="1.1", more=b"") -> byt
 async def test_bodies_of_any_size_round_trip_on_one_connection(query, size):
     async with connected() as (reader, writer):
         for _ in range(2):
-            writer.write(request(f"/caf%C3%A9{query}", b"x" * size))
-            status, headers, body = await read(reader)
+            writer.write(raw_request(f"/caf%C3%A9{query}", b"x" * size))
+            status, headers, body = await read_response(reader)
             assert (status, "date" in headers, "connection" in headers) == (200, True, False)
             assert json.loads(body) == {"method": "POST", "path": "/café", "body": "x" * size}
 
@@ -103,41 +103,41 @@ async def test_chunked_body_sent_byte_by_byte_is_reassembled():
         for byte in b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n":
             writer.write(bytes([byte]))
             await asyncio.sleep(0)
-        assert json.loads((await read(reader))[2])["body"] == "abcde"
+        assert json.loads((await read_response(reader))[2])["body"] == "abcde"
 
 
 @pytest.mark.parametrize("size", [30_000, 100_000])
 async def test_pipelined_requests_are_answered_in_order(size):
     """The sizes include bodies larger than the read-ahead buffer."""
     async with connected() as (reader, writer):
-        writer.write(b"".join(request(f"/{number}", b"x" * size) for number in range(20)))
+        writer.write(b"".join(raw_request(f"/{number}", b"x" * size) for number in range(20)))
         for number in range(20):
-            assert json.loads((await read(reader))[2])["path"] == f"/{number}"
+            assert json.loads((await read_response(reader))[2])["path"] == f"/{number}"
 
 
 async def test_expect_header_gets_100_continue():
     async with connected() as (reader, writer):
-        head, _, body = request("/", b"abc", more=b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
+        head, _, body = raw_request("/", b"abc", more=b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
         writer.write(head + b"\r\n\r\n")
         assert await reader.readuntil(b"\r\n\r\n") == b"HTTP/1.1 100 Continue\r\n\r\n"
         writer.write(body)
-        assert json.loads((await read(reader))[2])["body"] == "abc"
+        assert json.loads((await read_response(reader))[2])["body"] == "abc"
 
 
 @pytest.mark.parametrize(("method", "status"), [("HEAD", 200), ("GET", 204), ("GET", 304)])
 async def test_head_204_and_304_responses_omit_the_body(method, status):
     async with connected() as (reader, writer):
-        writer.write(request(f"/?stream=1&status={status}", method=method) + request("/next"))
-        actual_status, headers, _ = await read(reader, bodiless=True)
+        writer.write(raw_request(f"/?stream=1&status={status}", method=method) + raw_request("/next"))
+        actual_status, headers, _ = await read_response(reader, bodiless=True)
         assert (actual_status, "transfer-encoding" in headers) == (status, False)
-        assert json.loads((await read(reader))[2])["path"] == "/next"
+        assert json.loads((await read_response(reader))[2])["path"] == "/next"
 
 
 @pytest.mark.parametrize("query", ["", "?stream=1"], ids=["whole", "in parts"])
 async def test_http_1_0_response_is_not_chunked_and_closes_connection(query):
     async with connected() as (reader, writer):
-        writer.write(request(f"/{query}", b"abc", version="1.0"))
-        _, headers, body = await read(reader)
+        writer.write(raw_request(f"/{query}", b"abc", version="1.0"))
+        _, headers, body = await read_response(reader)
         assert (headers["connection"], "transfer-encoding" in headers) == ("close", False)
         assert json.loads(body)["body"] == "abc"
         assert await reader.read() == b""
@@ -145,8 +145,8 @@ async def test_http_1_0_response_is_not_chunked_and_closes_connection(query):
 
 async def test_requests_after_connection_close_are_ignored():
     async with connected() as (reader, writer):
-        writer.write(request("/last", more=b"Connection: close\r\n") + request("/ignored"))
-        _, headers, body = await read(reader)
+        writer.write(raw_request("/last", more=b"Connection: close\r\n") + raw_request("/ignored"))
+        _, headers, body = await read_response(reader)
         assert (headers["connection"], json.loads(body)["path"]) == ("close", "/last")
         assert await reader.read() == b""
 
@@ -154,8 +154,8 @@ async def test_requests_after_connection_close_are_ignored():
 async def test_http2_upgrade_offer_is_ignored():
     async with connected() as (reader, writer):
         offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n"
-        writer.write(request("/first", b"abc", more=offer) + request("/second"))
-        responses = [json.loads((await read(reader))[2]) for _ in range(2)]
+        writer.write(raw_request("/first", b"abc", more=offer) + raw_request("/second"))
+        responses = [json.loads((await read_response(reader))[2]) for _ in range(2)]
         assert [response["path"] for response in responses] == ["/first", "/second"]
         assert responses[0]["body"] == "abc"
 
@@ -172,15 +172,15 @@ async def test_http2_upgrade_offer_is_ignored():
 async def test_malformed_request_is_refused_after_earlier_ones_are_answered(garbage):
     async with connected() as (reader, writer):
         writer.write(garbage)
-        assert (await read(reader))[0] == 400
+        assert (await read_response(reader))[0] == 400
         assert await reader.read() == b""
     async with connected() as (reader, writer):
-        writer.write(request("/before") + b"no request\r\n\r\n")
-        assert json.loads((await read(reader))[2])["path"] == "/before"
+        writer.write(raw_request("/before") + b"no request\r\n\r\n")
+        assert json.loads((await read_response(reader))[2])["path"] == "/before"
         assert await reader.read() == b""
 
 
-async def refusing(scope, receive, send):
+async def refusing_app(scope, receive, send):
     """Respond with 413 without reading the body."""
     headers = [(b"connection", b"close"), (b"content-length", b"3")]
     await send({"type": "http.response.start", "status": 413, "headers": headers})
@@ -189,19 +189,19 @@ async def refusing(scope, receive, send):
 
 async def test_early_response_reaches_client_that_is_still_sending():
     """Closing at once would reset the connection, and proxies would say "502 Bad Gateway" instead."""
-    async with connected(refusing) as (reader, writer):
-        writer.write(request(body=b"x" * 20_000_000))
+    async with connected(refusing_app) as (reader, writer):
+        writer.write(raw_request(body=b"x" * 20_000_000))
         await writer.drain()
-        assert (await read(reader))[::2] == (413, "big")
+        assert (await read_response(reader))[::2] == (413, "big")
         assert await reader.read() == b"", "the connection must close"
 
 
 async def test_trailers_of_chunked_body_are_ignored():
     async with connected() as (reader, writer):
         head = b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
-        writer.write(head + b"2\r\nhi\r\n0\r\nX-Sum: 1\r\n\r\n" + request("/next"))
-        assert json.loads((await read(reader))[2])["body"] == "hi"
-        assert json.loads((await read(reader))[2])["path"] == "/next"
+        writer.write(head + b"2\r\nhi\r\n0\r\nX-Sum: 1\r\n\r\n" + raw_request("/next"))
+        assert json.loads((await read_response(reader))[2])["body"] == "hi"
+        assert json.loads((await read_response(reader))[2])["path"] == "/next"
 
 
 @pytest.mark.parametrize(("hosts", "version", "status"), [(0, "1.1", 400), (2, "1.1", 400), (0, "1.0", 200)])
@@ -209,26 +209,26 @@ async def test_http_1_1_requires_exactly_one_host_header(hosts, version, status)
     """See RFC 9112, section 3.2."""
     async with connected() as (reader, writer):
         writer.write(f"GET / HTTP/{version}\r\n".encode() + hosts * b"Host: x\r\n" + b"\r\n")
-        response = await read(reader)
+        response = await read_response(reader)
         assert (response[0], "date" in response[1]) == (status, True)
 
 
 async def test_half_closed_connection_still_gets_responses():
     async with connected() as (reader, writer):
-        writer.write(request("/1", b"abc") + request("/2"))
+        writer.write(raw_request("/1", b"abc") + raw_request("/2"))
         writer.write_eof()
-        assert [json.loads((await read(reader))[2])["path"] for _ in range(2)] == ["/1", "/2"]
+        assert [json.loads((await read_response(reader))[2])["path"] for _ in range(2)] == ["/1", "/2"]
         assert await reader.read() == b""
 
 
 async def test_encoded_slash_is_not_decoded():
     """A proxy that blocks `/metrics` does not recognize `%2fmetrics`."""
     async with connected() as (reader, writer):
-        writer.write(request("/tickets%2fmetrics%20a/b"))
-        assert json.loads((await read(reader))[2])["path"] == "/tickets%2Fmetrics a/b"
+        writer.write(raw_request("/tickets%2fmetrics%20a/b"))
+        assert json.loads((await read_response(reader))[2])["path"] == "/tickets%2Fmetrics a/b"
 
 
-async def failing(scope, receive, send):
+async def failing_app(scope, receive, send):
     """Raise before the response starts or, for `/late`, in the middle of it."""
     if scope["path"] == "/late":
         await send({"type": "http.response.start", "status": 200, "headers": []})
@@ -237,18 +237,18 @@ async def failing(scope, receive, send):
 
 
 async def test_app_error_gives_500_or_truncated_response():
-    async with connected(failing) as (reader, writer):
-        writer.write(request("/early"))
-        assert (await read(reader))[0] == 500
-    async with connected(failing) as (reader, writer):
-        writer.write(request("/late"))
+    async with connected(failing_app) as (reader, writer):
+        writer.write(raw_request("/early"))
+        assert (await read_response(reader))[0] == 500
+    async with connected(failing_app) as (reader, writer):
+        writer.write(raw_request("/late"))
         assert (await reader.read()).endswith(b"\r\n\r\n5\r\nbegin\r\n")
 
 
 async def test_line_break_in_response_header_gives_500():
     async with connected() as (reader, writer):
-        writer.write(request("/?header=aLFset-cookie:b"))
-        status, headers, body = await read(reader)
+        writer.write(raw_request("/?header=aLFset-cookie:b"))
+        status, headers, body = await read_response(reader)
         assert (status, sorted(headers), body) == (500, ["connection", "content-length", "date"], "")
 
 
@@ -261,17 +261,17 @@ async def test_shutdown_completes_running_request_with_connection_close():
         await echo(scope, receive, send)
 
     async def read_summary(reader):
-        _, headers, body = await read(reader)
+        _, headers, body = await read_response(reader)
         return headers["connection"], json.loads(body)["path"]
 
     with listen_on("http", "127.0.0.1", 0, 100) as listener:
         port = listener.getsockname()[1]
-        connections = Connections(PATIENT, NullMetrics())
+        connections = Connections(LONG_TIMEOUTS, NullMetrics())
         async with asyncio.timeout(TIMEOUT_S):
             async with served(slow, [listener], 100, NullMetrics(), connections):
                 idle, unused = await asyncio.open_connection("127.0.0.1", port)
                 reader, writer = await asyncio.open_connection("127.0.0.1", port)
-                writer.write(request("/slow"))
+                writer.write(raw_request("/slow"))
                 await began.wait()
 
                 async def once_idle_ones_are_closed():
@@ -288,32 +288,32 @@ async def test_shutdown_completes_running_request_with_connection_close():
 async def test_cached_static_responses_equal_those_of_the_app():
     """Each response is counted and has its own trace id, even when pipelined."""
     rng, seen, trace_ids = random.Random(77), [], set()
-    async with a_house() as house:
+    async with running_platform() as platform:
 
         async def app(scope, receive, send):
             seen.append(scope["path"])
-            await house.service.app(scope, receive, send)
+            await platform.service.app(scope, receive, send)
 
-        page = f"/e/{await house.open_event()}"
-        file = re.findall(r'"(/assets/[^"]+)"', (await house.public.get(page)).text)[0]
-        etag = (await house.public.get(file)).headers["etag"]
+        page = f"/e/{await platform.open_event()}"
+        file = re.findall(r'"(/assets/[^"]+)"', (await platform.public.get(page)).text)[0]
+        etag = (await platform.public.get(file)).headers["etag"]
         cases = []
         for method in ("GET", "HEAD"):
             for path in (file, file.partition("?")[0], "/r/worker.js"):
                 for extra_headers in ({}, {"accept-encoding": "gzip"}, {"if-none-match": etag}):
                     headers = {"accept-encoding": "identity"} | extra_headers
-                    async with house.public.stream(method, path, headers=headers) as expected:
+                    async with platform.public.stream(method, path, headers=headers) as expected:
                         body = b"".join([part async for part in expected.aiter_raw()])
                     del expected.headers["x-trace-id"]
                     lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-                    cases.append((request(path, method=method, more=lines.encode()), expected, body))
-        with patch.object(house.service.app, "_meters") as meters:
+                    cases.append((raw_request(path, method=method, more=lines.encode()), expected, body))
+        with patch.object(platform.service.app, "_meters") as meters:
             async with connected(app) as (reader, writer):
                 for _ in range(100):
                     pipeline = rng.choices(cases, k=3)
                     writer.write(b"".join(sent for sent, _, _ in pipeline))
                     for _, expected, body in pipeline:
-                        status, headers, _ = await read(reader, bodiless=True)
+                        status, headers, _ = await read_response(reader, bodiless=True)
                         trace_ids.add(headers.pop("x-trace-id"))
                         del headers["date"]
                         assert headers == {name: value.lower() for name, value in expected.headers.items()}
@@ -323,11 +323,11 @@ async def test_cached_static_responses_equal_those_of_the_app():
 
 async def test_cached_service_worker_is_still_rate_limited():
     async with (
-        a_house(quick(rate_per_address_per_s=0.001, rate_burst_per_address=5)) as house,
-        connected(house.service.app) as (reader, writer),
+        running_platform(quick(rate_per_address_per_s=0.001, rate_burst_per_address=5)) as platform,
+        connected(platform.service.app) as (reader, writer),
     ):
         statuses = []
         for _ in range(7):
-            writer.write(request("/r/worker.js", method="GET"))
-            statuses.append((await read(reader))[0])
+            writer.write(raw_request("/r/worker.js", method="GET"))
+            statuses.append((await read_response(reader))[0])
     assert statuses == [200] * 5 + [429] * 2

@@ -14,25 +14,25 @@ import httpx
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.filling.served import EVERYTHING, config_of, new_key, served
-from tests.support.house import EVENT, person, strong_key
-from tests.support.processing.bench import Bench
+from tests.support.filling.served import FULL_SCOPES, config_of, new_key, served
+from tests.support.platform import EVENT, person, strong_key
+from tests.support.processing.bench import ProcessingHarness
 from veltrix.app.log_check import LogCheck
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.log import LogIdentity
 
 
 @pytest.fixture
-async def bench() -> Bench:
+async def bench() -> ProcessingHarness:
     """A partition in which an event was decided."""
-    new_bench = Bench()
+    new_bench = ProcessingHarness()
     new_bench.partition.create(event_spec())
     await new_bench.run_until_decided(await new_bench.processor(), await new_bench.append_asked())
     return new_bench
 
 
 @dataclass
-class State:
+class FakeLogState:
     """The health of the log's brokers, as set by a test."""
 
     error: PortError | None = None
@@ -46,22 +46,22 @@ class State:
         return self.shortage_reason
 
 
-def another_log(bench: Bench) -> None:
+def replace_log(bench: ProcessingHarness) -> None:
     bench.log._identity = LogIdentity("another", 1, 0)
 
 
-def a_shorter_log(bench: Bench) -> None:
+def truncate_log(bench: ProcessingHarness) -> None:
     """Simulate a log that was restored from an older backup."""
     bench.log._records[0].pop()
 
 
-def another_record(bench: Bench) -> None:
+def alter_last_record(bench: ProcessingHarness) -> None:
     records = bench.log._records[0]
     records[-1] = replace(records[-1], value=records[-1].value + b" ")
 
 
-async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: Bench) -> None:
-    state = State()
+async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: ProcessingHarness) -> None:
+    state = FakeLogState()
     queries: Any = bench.ledger
     check = LogCheck(bench.log, queries, state=state)
     await check.check()
@@ -74,8 +74,8 @@ async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: B
     assert check.halted == {}
 
 
-async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: Bench) -> None:
-    state = State()
+async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: ProcessingHarness) -> None:
+    state = FakeLogState()
     queries: Any = bench.ledger
     check = LogCheck(bench.log, queries, state=state)
     for error, shortage, expected in (
@@ -91,13 +91,16 @@ async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: Bench) -> 
 @pytest.mark.parametrize(
     ("corrupt", "reason"),
     [
-        (another_log, "veltrix restore --new-log"),
-        (a_shorter_log, "the ledger is at offset"),
-        (another_record, "is not the one that was decided"),
+        (replace_log, "veltrix restore --new-log"),
+        (truncate_log, "the ledger is at offset"),
+        (alter_last_record, "is not the one that was decided"),
     ],
 )
 async def test_mismatched_log_halts_partition_with_reason(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch, corrupt: Callable[[Bench], None], reason: str
+    bench: ProcessingHarness,
+    monkeypatch: pytest.MonkeyPatch,
+    corrupt: Callable[[ProcessingHarness], None],
+    reason: str,
 ) -> None:
     monkeypatch.setattr("veltrix.app.log_check._RETRY_S", 0.0)
     queries: Any = bench.ledger
@@ -116,7 +119,7 @@ async def test_a_platform_with_an_older_log_takes_no_request(tmp_path: Path):
     """Even the first request is refused, before processing has noticed the mismatch."""
     config = config_of(tmp_path)
     log, older = config.data.directory / "log.db", tmp_path / "older"
-    headers = {"authorization": f"Bearer {await new_key(config, 'acme', EVERYTHING)}"}
+    headers = {"authorization": f"Bearer {await new_key(config, 'acme', FULL_SCOPES)}"}
     async with served(config) as connect:
         created = await connect(**headers).post("/v1/events", json=EVENT)
         path = f"/v1/events/{created.json()['id']}"

@@ -9,7 +9,7 @@ from veltrix.app.operations_server import PROBES, OperationsApp, State, Status
 from veltrix.observability.metrics import Metrics
 
 
-async def ask(status: Status, method: str, path: str) -> httpx.Response:
+async def send_request(status: Status, method: str, path: str) -> httpx.Response:
     app = OperationsApp(status, Metrics("1"))
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://here") as client:
         return await client.request(method, path)
@@ -17,17 +17,17 @@ async def ask(status: Status, method: str, path: str) -> httpx.Response:
 
 @pytest.mark.parametrize("method", ["GET", "POST"])
 async def test_api_request_during_startup_gets_503_with_retry_after(method):
-    response = await ask(Status(), method, "/v1/events/evt_1/registrations")
+    response = await send_request(Status(), method, "/v1/events/evt_1/registrations")
     assert (response.status_code, response.headers["retry-after"]) == (503, "1")
 
 
 @pytest.mark.parametrize("path", PROBES)
 async def test_probes_respond_during_startup_and_refuse_post(path):
-    assert (await ask(Status(), "GET", path)).status_code == (503 if path == "/readyz" else 200)
-    assert (await ask(Status(), "POST", path)).status_code == 405
+    assert (await send_request(Status(), "GET", path)).status_code == (503 if path == "/readyz" else 200)
+    assert (await send_request(Status(), "POST", path)).status_code == 405
 
 
 async def test_unknown_path_gets_404_that_lists_probes():
-    response = await ask(Status(State.RUNNING), "GET", "/v1/events")
+    response = await send_request(Status(State.RUNNING), "GET", "/v1/events")
     assert response.status_code == 404
     assert "/livez" in response.json()["detail"]

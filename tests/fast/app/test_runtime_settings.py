@@ -13,7 +13,7 @@ from veltrix.ports.settings import SettingsDocument
 CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
 
-class Applied:
+class ConfigRecorder:
     """A callback that queues each applied configuration."""
 
     def __init__(self) -> None:
@@ -29,7 +29,7 @@ class Applied:
 
 async def test_settings_are_applied_at_startup_and_on_each_change():
     store = MemorySettingsStore()
-    writer, applied = MemoryClusterSettings(store), Applied()
+    writer, applied = MemoryClusterSettings(store), ConfigRecorder()
     await writer.set(SettingsDocument(1, {"http.rate_burst": 70_000}))
     async with following_settings(MemoryClusterSettings(store), CONFIG, applied):
         assert applied.configs.qsize() == 1
@@ -42,14 +42,14 @@ async def test_settings_are_applied_at_startup_and_on_each_change():
 
 
 async def test_nothing_is_applied_without_cluster_settings():
-    applied = Applied()
+    applied = ConfigRecorder()
     async with following_settings(MemoryClusterSettings(), CONFIG, applied):
         assert applied.configs.empty()
 
 
 async def test_failed_update_and_unknown_key_do_not_block_other_settings():
     store, fail = MemorySettingsStore(), True
-    writer, applied = MemoryClusterSettings(store), Applied()
+    writer, applied = MemoryClusterSettings(store), ConfigRecorder()
 
     def apply(config: Config) -> None:
         if fail:
@@ -76,7 +76,7 @@ async def test_process_starts_with_local_config_when_etcd_does_not_respond(monke
             yield SettingsDocument()
 
     monkeypatch.setattr("veltrix.app.runtime_settings._FIRST_S", 0.01)
-    applied = Applied()
+    applied = ConfigRecorder()
     async with asyncio.timeout(2.0), following_settings(UnresponsiveSettings(), CONFIG, applied):
         assert applied.configs.empty()
 

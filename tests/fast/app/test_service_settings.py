@@ -14,7 +14,7 @@ from veltrix.ports.notification.channel import Attempt, Mail, Sent
 MAIL = Mail("ntc_" + "a" * 32, "tickets@example.org", "ada@example.org", b"Subject: x\r\n\r\nbody\r\n")
 
 
-def configured(port: int, **smtp: str) -> Config:
+def smtp_config(port: int, **smtp: str) -> Config:
     """Return a configuration that sends mail to a local relay."""
     variables = {
         "HOME": "/home/nobody",
@@ -28,7 +28,7 @@ def configured(port: int, **smtp: str) -> Config:
     ).config
 
 
-async def sent(config: Config) -> Attempt:
+async def send_mail(config: Config) -> Attempt:
     channel = channel_of(config)
     try:
         return await channel.send(MAIL)
@@ -40,23 +40,23 @@ async def test_relay_with_private_ca_requires_ca_file(tmp_path):
     server_tls, _ = certificate(tmp_path)
     login = {"username": "tickets", "password": "secret"}
     async with serving(MailServer(), tls=server_tls, login=True) as relay:
-        assert (await sent(configured(relay.port, **login))).sent is Sent.NOT_SENT
+        assert (await send_mail(smtp_config(relay.port, **login))).sent is Sent.NOT_SENT
         assert relay.accepted == []
-        config = configured(relay.port, ca_file=str(tmp_path / "mail.pem"), **login)
-        assert (await sent(config)).sent is Sent.ACCEPTED
+        config = smtp_config(relay.port, ca_file=str(tmp_path / "mail.pem"), **login)
+        assert (await send_mail(config)).sent is Sent.ACCEPTED
 
 
 async def test_hello_name_is_sent_in_ehlo():
     async with serving(MailServer()) as relay:
-        config = configured(relay.port, security="none", hello_name="tickets.example.org")
-        assert (await sent(config)).sent is Sent.ACCEPTED
+        config = smtp_config(relay.port, security="none", hello_name="tickets.example.org")
+        assert (await send_mail(config)).sent is Sent.ACCEPTED
         assert relay.hello == "tickets.example.org"
 
 
 @pytest.mark.parametrize("name", ["two words", "-x.example.org", "a.example.org\u00df", "[127.0.0.1"])
 def test_invalid_hello_name_is_refused_with_example(name):
     with pytest.raises(ConfigError, match=r"smtp\.hello_name.*tickets\.example\.org"):
-        configured(25, hello_name=name)
+        smtp_config(25, hello_name=name)
 
 
 def test_private_domains_include_sender_domain():
@@ -72,4 +72,4 @@ def test_private_domains_include_sender_domain():
 def test_ca_file_without_certificates_is_rejected_before_sending(tmp_path):
     (tmp_path / "ca.pem").write_text("no certificate")
     with pytest.raises(Rejected, match=r"smtp\.ca_file: .*ca\.pem contains no certificates"):
-        channel_of(configured(25, ca_file=str(tmp_path / "ca.pem")))
+        channel_of(smtp_config(25, ca_file=str(tmp_path / "ca.pem")))

@@ -25,7 +25,7 @@ def test_bind_failure_suggests_another_port_or_address(host: str, remedy: str):
         listen_on("http", host, taken.getsockname()[1], 1)
 
 
-async def asked_from(origin: str, method: str, **headers: str) -> httpx.Headers:
+async def response_headers_for(origin: str, method: str, **headers: str) -> httpx.Headers:
     """Return the response headers for a request from `origin` to an app that allows one origin."""
     app = open_to(Response(status_code=201, headers={"Location": "/v1/r1"}), ["https://www.example.org"])
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://veltrix") as client:
@@ -35,17 +35,17 @@ async def asked_from(origin: str, method: str, **headers: str) -> httpx.Headers:
 async def test_allowed_origin_gets_cors_headers():
     preflight_headers = {"Access-Control-Request-Method": "POST"}
     preflight_headers["Access-Control-Request-Headers"] = "content-type,idempotency-key"
-    preflight = await asked_from("https://www.example.org", "OPTIONS", **preflight_headers)
+    preflight = await response_headers_for("https://www.example.org", "OPTIONS", **preflight_headers)
     assert preflight["access-control-allow-origin"] == "https://www.example.org"
     assert "POST" in preflight["access-control-allow-methods"]
     assert "idempotency-key" in preflight["access-control-allow-headers"]
-    headers = await asked_from("https://www.example.org", "POST")
+    headers = await response_headers_for("https://www.example.org", "POST")
     assert headers["access-control-allow-origin"] == "https://www.example.org"
     assert "location" in headers["access-control-expose-headers"]
 
 
 async def test_other_origin_gets_no_cors_header():
-    assert "access-control-allow-origin" not in await asked_from("https://evil.example", "POST")
+    assert "access-control-allow-origin" not in await response_headers_for("https://evil.example", "POST")
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux spreads connections over sockets")
@@ -64,7 +64,7 @@ def test_processes_get_equally_many_connections():
             address = listener.getsockname()
             for _ in range(connections):
                 stack.enter_context(socket.create_connection(address, TIMEOUT_S))
-            return [sum(1 for _ in _accepted(sock)) for sock in sockets]
+            return [sum(1 for _ in _accept_pending(sock)) for sock in sockets]
 
         assert min(count_accepted(400)) > 40
         sockets.pop().close()
@@ -73,7 +73,7 @@ def test_processes_get_equally_many_connections():
             listen_on("http", "127.0.0.1", listener.getsockname()[1], 1)
 
 
-def _accepted(listener):
+def _accept_pending(listener):
     """Accept and close all pending connections, yielding once for each."""
     listener.setblocking(False)
     while True:

@@ -9,7 +9,7 @@ from veltrix.app.throttle import CALM_S, MailThrottle
 from veltrix.domain import limits
 
 
-class Moved(SystemClock):
+class ManualClock(SystemClock):
     """A clock that advances only when a test sets `ahead_s`."""
 
     ahead_s = 0.0
@@ -18,7 +18,7 @@ class Moved(SystemClock):
         return self.ahead_s
 
 
-class Crowd:
+class WaitingRequests:
     """The number of waiting requests, initially just enough to pause mail."""
 
     waiting = limits.CROWD_HELD
@@ -27,7 +27,7 @@ class Crowd:
         return self.waiting
 
 
-async def _sends(throttle: MailThrottle) -> bool:
+async def _may_send(throttle: MailThrottle) -> bool:
     """Return whether the throttle allows sending within 0.3 seconds."""
     try:
         async with asyncio.timeout(0.3):
@@ -38,27 +38,27 @@ async def _sends(throttle: MailThrottle) -> bool:
 
 
 async def test_mail_waits_until_load_stays_below_threshold() -> None:
-    requests, clock = Crowd(), Moved()
+    requests, clock = WaitingRequests(), ManualClock()
     throttle = MailThrottle(clock, requests.held)
     async with asyncio.timeout(2):
         await throttle.between()
-    assert not await _sends(throttle)
+    assert not await _may_send(throttle)
     requests.waiting -= 1
     assert throttle.requests_first()
     clock.ahead_s += 2 * CALM_S
-    assert await _sends(throttle)
+    assert await _may_send(throttle)
 
 
 async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
     """A later burst pauses mail again."""
-    requests, clock = Crowd(), Moved()
+    requests, clock = WaitingRequests(), ManualClock()
     throttle = MailThrottle(clock, requests.held)
-    assert not await _sends(throttle)
+    assert not await _may_send(throttle)
     clock.ahead_s += limits.RUSH_DELAY_S
-    assert await _sends(throttle)
-    assert await _sends(throttle)
+    assert await _may_send(throttle)
+    assert await _may_send(throttle)
     requests.waiting = 0
     clock.ahead_s += 2 * CALM_S
-    assert await _sends(throttle)
+    assert await _may_send(throttle)
     requests.waiting = limits.CROWD_HELD
-    assert not await _sends(throttle)
+    assert not await _may_send(throttle)

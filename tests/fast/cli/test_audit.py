@@ -10,7 +10,7 @@ from veltrix.ops.vault_audit import VaultReport
 
 
 @pytest.fixture
-def audited(here, tmp_path, monkeypatch):
+def run_audit(run_in_process, tmp_path, monkeypatch):
     """A function that runs `veltrix audit` with a prepared audit report."""
     data = tmp_path / ".local/share/veltrix"
     data.mkdir(parents=True)
@@ -23,13 +23,13 @@ def audited(here, tmp_path, monkeypatch):
             return report
 
         monkeypatch.setattr(stores, "audit", audit)
-        return here("audit", *arguments)
+        return run_in_process("audit", *arguments)
 
     return run
 
 
-def test_matching_ledger_prints_summary_and_passes(audited):
-    result = audited(AuditReport(partitions=1, commands=12_345, rows={"events": 2, "seats": 7_000}))
+def test_matching_ledger_prints_summary_and_passes(run_audit):
+    result = run_audit(AuditReport(partitions=1, commands=12_345, rows={"events": 2, "seats": 7_000}))
     replayed, compared, verdict = result.stdout.splitlines()
     assert replayed.startswith("Replayed 12,345 commands of 1 partition(s) in ")
     assert compared == "Compared 2 events, 7,000 seats"
@@ -37,7 +37,7 @@ def test_matching_ledger_prints_summary_and_passes(audited):
     assert (result.returncode, result.stderr) == (0, "")
 
 
-def test_difference_prints_both_rows_verbatim_and_fails(audited):
+def test_difference_prints_both_rows_verbatim_and_fails(run_audit):
     report = AuditReport(
         partitions=1,
         commands=3,
@@ -45,17 +45,17 @@ def test_difference_prints_both_rows_verbatim_and_fails(audited):
         difference=Difference("seats", "seats('evt_1', 7, '[bold]taken')", None),
         reason="ledger and replay differ in table seats",
     )
-    result = audited(report)
+    result = run_audit(report)
     assert "1 quarantined" in result.stdout
     assert "  ledger: seats('evt_1', 7, '[bold]taken')\n  replay: (no such row)\n" in result.stdout
     assert result.stdout.endswith("VERDICT FAIL: ledger and replay differ in table seats\n")
     assert result.returncode == 1
 
 
-def test_empty_ledger_is_reported_as_empty(audited):
-    assert "Compared nothing: the ledger is empty" in audited(AuditReport()).stdout
+def test_empty_ledger_is_reported_as_empty(run_audit):
+    assert "Compared nothing: the ledger is empty" in run_audit(AuditReport()).stdout
 
 
-def test_the_verdict_claims_nothing_about_a_vault_that_was_not_checked(audited):
-    output = audited(AuditReport(vault=VaultReport(skipped="vault.db does not exist"))).stdout
+def test_the_verdict_claims_nothing_about_a_vault_that_was_not_checked(run_audit):
+    output = run_audit(AuditReport(vault=VaultReport(skipped="vault.db does not exist"))).stdout
     assert output.endswith("not checked: vault.db does not exist\nVERDICT PASS: the ledger matches the log\n")

@@ -40,14 +40,14 @@ COMMANDS = [
 ]
 
 
-def test_help_lists_commands_and_exit_codes(here):
-    result = here("--help")
+def test_help_lists_commands_and_exit_codes(run_in_process):
+    result = run_in_process("--help")
     assert result.returncode == 0
     for command in COMMANDS:
         assert f"\n  {command.split()[0]} " in result.stdout
     for code, meaning in MEANINGS.items():
         assert f"{code:>5}  {meaning}" in result.stdout
-    assert here("-h").stdout == result.stdout
+    assert run_in_process("-h").stdout == result.stdout
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -57,14 +57,17 @@ def test_every_command_has_help_text(command):
     assert len(result.stdout.splitlines()[2].strip()) > 10
 
 
-def variables(command):
+def option_variables(command):
     """Return the environment variables that the options of a command and its subcommands read."""
     own = [variable for option in command.params for variable in [option.envvar] if variable]
-    return {*own, *(name for child in getattr(command, "commands", {}).values() for name in variables(child))}
+    return {
+        *own,
+        *(name for child in getattr(command, "commands", {}).values() for name in option_variables(child)),
+    }
 
 
 def test_option_variables_are_not_rejected_as_unknown_settings():
-    known = variables(get_command(app))
+    known = option_variables(get_command(app))
     assert "VELTRIX_CLUSTER_DIRECTORY" in known
     named = {*known, "VELTRIX_ENGINES", "VELTRIX_ENGINES_SYSTEM", "VELTRIX_REQUIRE_ENGINES"}
     load(environ={"HOME": "/home/someone"} | dict.fromkeys(named, "x"))
@@ -105,23 +108,23 @@ def test_option_variables_are_not_rejected_as_unknown_settings():
     ],
     ids=" ".join,
 )
-def test_usage_error_exits_with_2_without_traceback(here, arguments):
-    result = here(*arguments)
+def test_usage_error_exits_with_2_without_traceback(run_in_process, arguments):
+    result = run_in_process(*arguments)
     assert result.returncode == 2, result.stderr
     assert "Traceback" not in result.stderr
     assert result.stderr.strip() or not arguments
 
 
-def test_config_show_prints_values_and_origins_and_masks_secrets(here, tmp_path):
+def test_config_show_prints_values_and_origins_and_masks_secrets(run_in_process, tmp_path):
     file = tmp_path / "veltrix.toml"
     file.write_text("[http]\nport = 9000\n[smtp]\nusername = 'me'\n", encoding="utf-8")
     variables = {"VELTRIX_SMTP_PASSWORD": "hunter2", "VELTRIX_CONFIG": str(file)}
-    table = here("config", "show", **variables)
+    table = run_in_process("config", "show", **variables)
     assert table.returncode == 0
     assert f"File: {file}\n" in table.stdout
     (line,) = [line for line in table.stdout.splitlines() if line.startswith("http.port")]
     assert line.split() == ["http.port", "9000", f"{file}:2"]
-    document = json.loads(here("config", "show", "--json", **variables).stdout)
+    document = json.loads(run_in_process("config", "show", "--json", **variables).stdout)
     settings = {setting["key"]: setting for setting in document["settings"]}
     assert settings["smtp.password"] == {
         "key": "smtp.password",
@@ -140,32 +143,32 @@ def test_config_show_prints_values_and_origins_and_masks_secrets(here, tmp_path)
     assert "hunter2" not in table.stdout + json.dumps(document)
 
 
-def test_config_check_passes_or_lists_every_problem(here):
-    good = here("config", "check", VELTRIX_SMTP_HOST="mail.example.org")
+def test_config_check_passes_or_lists_every_problem(run_in_process):
+    good = run_in_process("config", "check", VELTRIX_SMTP_HOST="mail.example.org")
     assert good.returncode == 0
     assert "Note: smtp.host is set, but notification.channel is spool" in good.stderr
     wrong = {"VELTRIX_HTTP_PORT": "x", "VELTRIX_HTTP_PROT": "1"}
-    bad = here("config", "check", **wrong)
+    bad = run_in_process("config", "check", **wrong)
     assert bad.returncode == 1
     assert "2 problems" in bad.stderr
     assert "did you mean VELTRIX_HTTP_PORT?" in bad.stderr
-    as_json = here("config", "check", "--json", **wrong)
+    as_json = run_in_process("config", "check", "--json", **wrong)
     assert as_json.returncode == 1
     problems = json.loads(as_json.stdout)["problems"]
     assert [problem["key"] for problem in problems] == ["http.port", "VELTRIX_HTTP_PROT"]
     assert set(problems[0]) == {"key", "value", "where", "message", "remedy"}
-    assert json.loads(here("config", "check", "--json").stdout)["ok"] is True
+    assert json.loads(run_in_process("config", "check", "--json").stdout)["ok"] is True
 
 
-def test_a_wrong_configuration_stops_every_command(here):
+def test_a_wrong_configuration_stops_every_command(run_in_process):
     for command in (["serve"], ["audit"], ["key", "list"], ["config", "show"]):
-        result = here(*command, VELTRIX_HTTP_PORT="x")
+        result = run_in_process(*command, VELTRIX_HTTP_PORT="x")
         assert result.returncode == 2
         assert 'VELTRIX_HTTP_PORT: http.port = "x" is not a whole number' in result.stderr
 
 
-def test_production_check_prints_findings_with_reason_and_remedy(here):
-    result = here("config", "check", "--production", "--json")
+def test_production_check_prints_findings_with_reason_and_remedy(run_in_process):
+    result = run_in_process("config", "check", "--production", "--json")
     assert result.returncode == 1
     report = json.loads(result.stdout)
     assert report["ok"] is False
@@ -173,12 +176,12 @@ def test_production_check_prints_findings_with_reason_and_remedy(here):
     assert findings["public_url"]["level"] == "danger"
     assert findings["single_machine"]["level"] == "advice"
     assert all(findings[code][part] for code in findings for part in ("what", "value", "why", "remedy"))
-    table = here("config", "check", "--production").stdout
+    table = run_in_process("config", "check", "--production").stdout
     assert all(finding["remedy"] in table for finding in findings.values())
     assert "not fit for production" in table
 
 
-def test_production_check_reports_invalid_configuration_as_json(here):
-    result = here("config", "check", "--production", "--json", VELTRIX_HTTP_PORT="x")
+def test_production_check_reports_invalid_configuration_as_json(run_in_process):
+    result = run_in_process("config", "check", "--production", "--json", VELTRIX_HTTP_PORT="x")
     assert result.returncode == 1
     assert json.loads(result.stdout)["problems"]

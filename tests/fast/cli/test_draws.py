@@ -28,7 +28,7 @@ PROOF_TEXT, LIST_TEXT = json.dumps(PROOF, indent=2), file_of(LINES)
 
 
 @pytest.fixture
-def verify(here, tmp_path):
+def verify(run_in_process, tmp_path):
     """Runs the command on a proof (a dict or the file's bytes) and a list file."""
 
     def run(*options, proof=PROOF, entries=LIST_TEXT, results=None):
@@ -37,7 +37,7 @@ def verify(here, tmp_path):
             options = ("results", *options)
         (tmp_path / "proof").write_bytes(json.dumps(proof).encode() if isinstance(proof, dict) else proof)
         (tmp_path / "list").write_bytes(entries.encode() if isinstance(entries, str) else entries)
-        return here("draw", "verify", "proof", "list", *options)
+        return run_in_process("draw", "verify", "proof", "list", *options)
 
     return run
 
@@ -150,6 +150,6 @@ def test_unusable_files_are_explained(verify, name):
     assert message in " ".join(result.stderr.split())
 
 
-def test_a_missing_file_is_named(here):
-    result = here("draw", "verify", "nothing.json", "list")
+def test_a_missing_file_is_named(run_in_process):
+    result = run_in_process("draw", "verify", "nothing.json", "list")
     assert (result.returncode, "nothing.json cannot be read" in result.stderr) == (2, True)

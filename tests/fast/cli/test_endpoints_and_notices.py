@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from tests.support.messaging.notices import a_notice
+from tests.support.messaging.notices import make_notice
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.cli.common.exit_codes import ExitCode
@@ -20,23 +20,25 @@ from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, NoticeStatus, Planned, Result
 
 URL = "https://127.0.0.2/hooks"
-PLACE = ("--data", "data")
+DATA_OPTION = ("--data", "data")
 
 
 @pytest.fixture(autouse=True)
-def allowed(monkeypatch):
+def allow_local_webhooks(monkeypatch):
     """Webhooks may go to the address of `URL`, on this machine."""
     monkeypatch.setenv("VELTRIX_WEBHOOKS_ALLOW_NETWORKS", "127.0.0.2/32")
 
 
 @pytest.fixture
-def endpoint(here):
+def endpoint(run_in_process):
     """The id of a new endpoint, and its secret."""
-    created = json.loads(here("endpoint", "create", URL, "--organizer", "acme", "--json", *PLACE).stdout)
+    created = json.loads(
+        run_in_process("endpoint", "create", URL, "--organizer", "acme", "--json", *DATA_OPTION).stdout
+    )
     return created["endpoint"]["id"], created["secret"]
 
 
-def actions(tmp_path):
+def read_admin_actions(tmp_path):
 
     async def read():
         store = SqlNotificationSettings(await OutreachFile.open(tmp_path / "data" / "outreach.db"))
@@ -48,21 +50,21 @@ def actions(tmp_path):
 
 
 @pytest.fixture
-def noted(tmp_path):
+def stored_notices(tmp_path):
     """A data directory with an accepted, a dead and a held notice."""
 
     async def write():
         (tmp_path / "data").mkdir()
         store = await SqliteNotices.open(tmp_path / "data" / "notices.db")
-        await store.record(0, 0, 3, Planned([a_notice(seq) for seq in (1, 2, 3)]))
+        await store.record(0, 0, 3, Planned([make_notice(seq) for seq in (1, 2, 3)]))
         statuses = {1: NoticeStatus.ACCEPTED, 2: NoticeStatus.DEAD, 3: NoticeStatus.UNKNOWN}
-        claimed = await store.claim(a_notice(9).created_ms, 10, 60_000)
+        claimed = await store.claim(make_notice(9).created_ms, 10, 60_000)
         await store.finish(
             [
                 Result(
                     claim.notice.id, claim.fence, statuses[claim.notice.seq], "because",
-                    a_notice(9).created_ms,
-                    outcome="not_sent", started_ms=a_notice(9).created_ms - 5, code=500, excerpt="oops",
+                    make_notice(9).created_ms,
+                    outcome="not_sent", started_ms=make_notice(9).created_ms - 5, code=500, excerpt="oops",
                 )
                 for claim in claimed
             ]
@@ -72,21 +74,26 @@ def noted(tmp_path):
     asyncio.run(write())
 
 
-def test_endpoint_is_created_shown_without_secret_and_deleted(here, endpoint):
+def test_endpoint_is_created_shown_without_secret_and_deleted(run_in_process, endpoint):
     endpoint_id, secret = endpoint
     assert secret.startswith("whsec_")
-    listed = here("endpoint", "list", "--json", *PLACE)
+    listed = run_in_process("endpoint", "list", "--json", *DATA_OPTION)
     assert [row["url"] for row in json.loads(listed.stdout)] == [URL]
-    shown = here("endpoint", "show", endpoint_id, *PLACE)
+    shown = run_in_process("endpoint", "show", endpoint_id, *DATA_OPTION)
     assert json.loads(shown.stdout)["id"] == endpoint_id
-    table = here("endpoint", "list", *PLACE)
+    table = run_in_process("endpoint", "list", *DATA_OPTION)
     assert endpoint_id in table.stdout
     assert "in use" in table.stdout
     for result in (listed, shown, table):
         assert secret not in result.stdout
-    assert json.loads(here("endpoint", "delete", endpoint_id, "--json", *PLACE).stdout)["deleted"] is True
-    assert json.loads(here("endpoint", "list", "--json", *PLACE).stdout) == []
-    gone = here("endpoint", "show", endpoint_id, *PLACE)
+    assert (
+        json.loads(run_in_process("endpoint", "delete", endpoint_id, "--json", *DATA_OPTION).stdout)[
+            "deleted"
+        ]
+        is True
+    )
+    assert json.loads(run_in_process("endpoint", "list", "--json", *DATA_OPTION).stdout) == []
+    gone = run_in_process("endpoint", "show", endpoint_id, *DATA_OPTION)
     assert gone.returncode == ExitCode.NEGATIVE
     assert "No such endpoint" in gone.stderr
 
@@ -99,7 +106,7 @@ def test_endpoint_is_created_shown_without_secret_and_deleted(here, endpoint):
         (TargetState.DISABLED, "disabled: answered 500"),
     ],
 )  # fmt: skip
-def test_circuit_breaker_state_is_shown_in_plain_words(here, endpoint, tmp_path, state, message):
+def test_circuit_breaker_state_is_shown_in_plain_words(run_in_process, endpoint, tmp_path, state, message):
     reason = "" if state is TargetState.CLOSED else "answered 500"
     target = Target(endpoint[0], state, 1_900_000_000_000, reason, 5, 1, 1_900_000_000_000)
 
@@ -109,15 +116,19 @@ def test_circuit_breaker_state_is_shown_in_plain_words(here, endpoint, tmp_path,
         await store.close()
 
     asyncio.run(store_target())
-    table = " ".join(here("endpoint", "list", *PLACE, COLUMNS="200").stdout.split())
+    table = " ".join(run_in_process("endpoint", "list", *DATA_OPTION, COLUMNS="200").stdout.split())
     assert message in table
-    retry_at = json.loads(here("endpoint", "show", endpoint[0], *PLACE).stdout)["contact"]["retry_at"]
+    retry_at = json.loads(run_in_process("endpoint", "show", endpoint[0], *DATA_OPTION).stdout)["contact"][
+        "retry_at"
+    ]
     assert (retry_at is None) == (state is TargetState.DISABLED)
 
 
 @pytest.mark.parametrize("scheme", ["v1a", "v2a"])
-def test_create_prints_key_on_its_own_line_and_suggests_ping(here, scheme):
-    output = here("endpoint", "create", URL, "--organizer", "acme", "--scheme", scheme, *PLACE).stdout
+def test_create_prints_key_on_its_own_line_and_suggests_ping(run_in_process, scheme):
+    output = run_in_process(
+        "endpoint", "create", URL, "--organizer", "acme", "--scheme", scheme, *DATA_OPTION
+    ).stdout
     assert any(line.strip().startswith("whpk_") for line in output.splitlines())
     assert "veltrix endpoint ping ep_" in output
 
@@ -131,81 +142,104 @@ def test_create_prints_key_on_its_own_line_and_suggests_ping(here, scheme):
         ([URL + "x" * 5_000], "too long"), (["https://a:b@198.51.99.7/"], "password"),
     ],
 )  # fmt: skip
-def test_invalid_endpoint_is_refused_with_reason(here, arguments, message):
-    result = here("endpoint", "create", "--organizer", "acme", *arguments, *PLACE)
+def test_invalid_endpoint_is_refused_with_reason(run_in_process, arguments, message):
+    result = run_in_process("endpoint", "create", "--organizer", "acme", *arguments, *DATA_OPTION)
     assert result.returncode == ExitCode.USAGE
     assert message in " ".join(result.stderr.split())
     assert "Traceback" not in result.stderr
-    assert json.loads(here("endpoint", "list", "--json", *PLACE).stdout) == []
+    assert json.loads(run_in_process("endpoint", "list", "--json", *DATA_OPTION).stdout) == []
 
 
-def test_endpoint_can_be_changed_and_its_secret_rotated(here, endpoint):
+def test_endpoint_can_be_changed_and_its_secret_rotated(run_in_process, endpoint):
     endpoint_id, secret = endpoint
     changed = json.loads(
-        here("endpoint", "change", endpoint_id, "--off", "--kind", "event.opened", *PLACE).stdout
+        run_in_process(
+            "endpoint", "change", endpoint_id, "--off", "--kind", "event.opened", *DATA_OPTION
+        ).stdout
     )
     assert (changed["enabled"], changed["kinds"], changed["url"]) == (False, ["event.opened"], URL)
-    rotated = json.loads(here("endpoint", "rotate", endpoint_id, "--overlap", "2 h", "--json", *PLACE).stdout)
+    rotated = json.loads(
+        run_in_process("endpoint", "rotate", endpoint_id, "--overlap", "2 h", "--json", *DATA_OPTION).stdout
+    )
     assert rotated["secret"] != secret
     assert len(rotated["endpoint"]["secrets"]) == 2
-    wrong = here("endpoint", "rotate", endpoint_id, "--overlap", "soon", *PLACE)
+    wrong = run_in_process("endpoint", "rotate", endpoint_id, "--overlap", "soon", *DATA_OPTION)
     assert wrong.returncode == ExitCode.USAGE
 
 
-def test_ping_and_enable_queue_actions_and_suggest_next_command(here, endpoint, tmp_path):
+def test_ping_and_enable_queue_actions_and_suggest_next_command(run_in_process, endpoint, tmp_path):
     endpoint_id, _ = endpoint
-    output = json.loads(here("endpoint", "ping", endpoint_id, "--json", *PLACE).stdout)
+    output = json.loads(run_in_process("endpoint", "ping", endpoint_id, "--json", *DATA_OPTION).stdout)
     assert output == {"order": 1, "notice": notice_id(ACTION_PARTITION, 1, endpoint_id, WEBHOOK)}
-    assert json.loads(here("endpoint", "enable", endpoint_id, "--json", *PLACE).stdout) == {"order": 2}
+    assert json.loads(run_in_process("endpoint", "enable", endpoint_id, "--json", *DATA_OPTION).stdout) == {
+        "order": 2
+    }
     next_command = f"veltrix notice show {notice_id(ACTION_PARTITION, 3, endpoint_id, WEBHOOK)}"
-    assert next_command in here("endpoint", "ping", endpoint_id, *PLACE).stdout
-    assert "veltrix notice replay --status dead" in here("endpoint", "enable", endpoint_id, *PLACE).stdout
-    assert [action.kind for action in actions(tmp_path)] == [AdminActionKind.PING, AdminActionKind.ENABLE] * 2
+    assert next_command in run_in_process("endpoint", "ping", endpoint_id, *DATA_OPTION).stdout
+    assert (
+        "veltrix notice replay --status dead"
+        in run_in_process("endpoint", "enable", endpoint_id, *DATA_OPTION).stdout
+    )
+    assert [action.kind for action in read_admin_actions(tmp_path)] == [
+        AdminActionKind.PING,
+        AdminActionKind.ENABLE,
+    ] * 2
 
 
-def test_notices_are_filtered_and_shown_with_attempts(here, noted):
-    dead = json.loads(here("notice", "list", "--status", "dead", "--json", *PLACE).stdout)
-    assert [row["id"] for row in dead] == [a_notice(2).id]
-    held = json.loads(here("notice", "list", "--held", "--json", *PLACE).stdout)
-    assert [row["id"] for row in held] == [a_notice(3).id]
-    assert len(json.loads(here("notice", "list", "--json", *PLACE).stdout)) == 3
-    listed = here("notice", "list", "--outcome", "not_sent", "--status", "accepted", "--json", *PLACE)
-    assert [row["id"] for row in json.loads(listed.stdout)] == [a_notice(1).id]
-    assert json.loads(here("notice", "list", "--outcome", "unknown", "--json", *PLACE).stdout) == []
-    filters = ("--registration", a_notice(1).registration, "--until", "2031-01-01T00:00:00Z")
-    assert len(json.loads(here("notice", "list", *filters, "--json", *PLACE).stdout)) == 3
-    assert json.loads(here("notice", "list", "--kind", "reminder", "--json", *PLACE).stdout) == []
-    shown = json.loads(here("notice", "show", a_notice(2).id, *PLACE).stdout)
+def test_notices_are_filtered_and_shown_with_attempts(run_in_process, stored_notices):
+    dead = json.loads(run_in_process("notice", "list", "--status", "dead", "--json", *DATA_OPTION).stdout)
+    assert [row["id"] for row in dead] == [make_notice(2).id]
+    held = json.loads(run_in_process("notice", "list", "--held", "--json", *DATA_OPTION).stdout)
+    assert [row["id"] for row in held] == [make_notice(3).id]
+    assert len(json.loads(run_in_process("notice", "list", "--json", *DATA_OPTION).stdout)) == 3
+    listed = run_in_process(
+        "notice", "list", "--outcome", "not_sent", "--status", "accepted", "--json", *DATA_OPTION
+    )
+    assert [row["id"] for row in json.loads(listed.stdout)] == [make_notice(1).id]
+    assert (
+        json.loads(run_in_process("notice", "list", "--outcome", "unknown", "--json", *DATA_OPTION).stdout)
+        == []
+    )
+    filters = ("--registration", make_notice(1).registration, "--until", "2031-01-01T00:00:00Z")
+    assert len(json.loads(run_in_process("notice", "list", *filters, "--json", *DATA_OPTION).stdout)) == 3
+    assert (
+        json.loads(run_in_process("notice", "list", "--kind", "reminder", "--json", *DATA_OPTION).stdout)
+        == []
+    )
+    shown = json.loads(run_in_process("notice", "show", make_notice(2).id, *DATA_OPTION).stdout)
     assert shown["attempts"][0]["excerpt"] == "oops"
-    assert a_notice(2).id in here("notice", "list", *PLACE).stdout
-    missing = here("notice", "show", "ntc_" + "0" * 32, *PLACE)
+    assert make_notice(2).id in run_in_process("notice", "list", *DATA_OPTION).stdout
+    missing = run_in_process("notice", "show", "ntc_" + "0" * 32, *DATA_OPTION)
     assert missing.returncode == ExitCode.NEGATIVE
     assert "there is no notice" in missing.stderr.lower()
 
 
-def test_replay_and_release_queue_actions_for_the_organizer(here, noted, tmp_path):
-    assert here("notice", "replay", a_notice(2).id, *PLACE).returncode == 0
-    assert here("notice", "replay", "--status", "dead", "--organizer", "acme", *PLACE).returncode == 0
-    dropped = here("notice", "release", "--drop", a_notice(3).id, *PLACE)
+def test_replay_and_release_queue_actions_for_the_organizer(run_in_process, stored_notices, tmp_path):
+    assert run_in_process("notice", "replay", make_notice(2).id, *DATA_OPTION).returncode == 0
+    assert (
+        run_in_process("notice", "replay", "--status", "dead", "--organizer", "acme", *DATA_OPTION).returncode
+        == 0
+    )
+    dropped = run_in_process("notice", "release", "--drop", make_notice(3).id, *DATA_OPTION)
     assert (dropped.returncode, "drop them" in dropped.stdout) == (0, True)
-    queued = actions(tmp_path)
+    queued = read_admin_actions(tmp_path)
     assert [action.kind for action in queued] == [
         AdminActionKind.REPLAY,
         AdminActionKind.REPLAY,
         AdminActionKind.DROP,
     ]
     assert {action.organizer for action in queued} == {"acme"}
-    assert queued[0].wanted.ids == (a_notice(2).id,)
+    assert queued[0].wanted.ids == (make_notice(2).id,)
 
 
-def test_replay_defaults_to_all_organizers_and_to_dead_notices(here, noted, tmp_path):
-    assert here("notice", "replay", "--status", "dead", *PLACE).returncode == 0
-    assert here("notice", "replay", "--organizer", "acme", *PLACE).returncode == 0
-    queued = actions(tmp_path)
+def test_replay_defaults_to_all_organizers_and_to_dead_notices(run_in_process, stored_notices, tmp_path):
+    assert run_in_process("notice", "replay", "--status", "dead", *DATA_OPTION).returncode == 0
+    assert run_in_process("notice", "replay", "--organizer", "acme", *DATA_OPTION).returncode == 0
+    queued = read_admin_actions(tmp_path)
     assert [action.organizer for action in queued] == ["acme", "acme"]
     assert {action.wanted.statuses for action in queued} == {frozenset({NoticeStatus.DEAD})}
-    no_match = here("notice", "replay", "--status", "refused", *PLACE)
-    assert (no_match.returncode, len(actions(tmp_path))) == (ExitCode.NEGATIVE, 2)
+    no_match = run_in_process("notice", "replay", "--status", "refused", *DATA_OPTION)
+    assert (no_match.returncode, len(read_admin_actions(tmp_path))) == (ExitCode.NEGATIVE, 2)
 
 
 @pytest.mark.parametrize(
@@ -215,19 +249,19 @@ def test_replay_defaults_to_all_organizers_and_to_dead_notices(here, noted, tmp_
         ["replay", "--organizer", "acme", "--since", "soon"], ["list", "--status", "lost"],
     ],
 )  # fmt: skip
-def test_missing_or_invalid_selection_is_a_usage_error(here, noted, tmp_path, arguments):
-    result = here("notice", *arguments, *PLACE)
+def test_missing_or_invalid_selection_is_a_usage_error(run_in_process, stored_notices, tmp_path, arguments):
+    result = run_in_process("notice", *arguments, *DATA_OPTION)
     assert result.returncode == ExitCode.USAGE, result.stderr
     assert "Traceback" not in result.stderr
-    assert not (tmp_path / "data" / "outreach.db").exists() or actions(tmp_path) == []
+    assert not (tmp_path / "data" / "outreach.db").exists() or read_admin_actions(tmp_path) == []
 
 
-def test_unknown_status_error_lists_valid_statuses(here, noted):
-    output = " ".join(here("notice", "list", "--status", "lost", *PLACE).stderr.split())
+def test_unknown_status_error_lists_valid_statuses(run_in_process, stored_notices):
+    output = " ".join(run_in_process("notice", "list", "--status", "lost", *DATA_OPTION).stderr.split())
     assert "'lost' is not a status; use one of pending, attempting, accepted" in output
 
 
-def test_listing_does_not_create_data_directory(here, tmp_path):
-    assert json.loads(here("endpoint", "list", "--json", *PLACE).stdout) == []
-    assert json.loads(here("notice", "list", "--json", *PLACE).stdout) == []
+def test_listing_does_not_create_data_directory(run_in_process, tmp_path):
+    assert json.loads(run_in_process("endpoint", "list", "--json", *DATA_OPTION).stdout) == []
+    assert json.loads(run_in_process("notice", "list", "--json", *DATA_OPTION).stdout) == []
     assert not (tmp_path / "data").exists()

@@ -7,11 +7,11 @@ from veltrix.cli.app import app
 from veltrix.cli.help import EXAMPLES, GROUPS
 
 
-def paths(command, before=""):
+def command_paths(command, prefix=""):
     """Yield the full name of every subcommand, such as "key create"."""
     for name, child in getattr(command, "commands", {}).items():
-        yield f"{before}{name}"
-        yield from paths(child, f"{before}{name} ")
+        yield f"{prefix}{name}"
+        yield from command_paths(child, f"{prefix}{name} ")
 
 
 def test_each_command_is_in_one_group():
@@ -19,10 +19,10 @@ def test_each_command_is_in_one_group():
     assert sorted(grouped) == sorted(get_command(app).commands)
 
 
-def test_examples_use_existing_commands_and_options(here):
-    assert EXAMPLES.keys() <= set(paths(get_command(app)))
+def test_examples_use_existing_commands_and_options(run_in_process):
+    assert EXAMPLES.keys() <= set(command_paths(get_command(app)))
     assert [example for example in EXAMPLES.values() if unknown(example.removeprefix("veltrix "))] == []
-    assert EXAMPLES["key create"] in here("key", "create", "--help").stdout
+    assert EXAMPLES["key create"] in run_in_process("key", "create", "--help").stdout
 
 
 def test_command_summaries_are_not_truncated_at_80_columns():

@@ -3,13 +3,15 @@
 import json
 
 
-def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(here, tmp_path):
+def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(run_in_process, tmp_path):
     """The last role wins. An invitation without an address always creates a new member."""
 
     data = ("--data", str(tmp_path / "data"))
 
     def invite(role, *options, organizer="acme"):
-        result = here("member", "invite", "--organizer", organizer, "--role", role, *options, *data, "--json")
+        result = run_in_process(
+            "member", "invite", "--organizer", organizer, "--role", role, *options, *data, "--json"
+        )
         assert result.returncode == 0, result.stderr
         return json.loads(result.stdout)["url"]
 
@@ -21,12 +23,12 @@ def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(here, tmp
         invite("door"),
     }
     assert len(links) == 5
-    team = json.loads(here("member", "list", "--organizer", "acme", *data, "--json").stdout)
+    team = json.loads(run_in_process("member", "list", "--organizer", "acme", *data, "--json").stdout)
     assert [(member["role"], member["name"]) for member in team] == [
         ("viewer", "Ada"),
         ("door", ""),
         ("door", ""),
     ]
-    removed = here("member", "remove", team[0]["id"], *data)
+    removed = run_in_process("member", "remove", team[0]["id"], *data)
     assert removed.returncode == 0
-    assert here("member", "remove", team[0]["id"], *data).returncode == 1
+    assert run_in_process("member", "remove", team[0]["id"], *data).returncode == 1

@@ -26,8 +26,8 @@ def measurements(monkeypatch):
     return results
 
 
-def test_output_has_verdict_timings_failure_impact_and_suggestions(here, measurements):
-    result = here(*SALE, "--tls", "rsa", "--payment", "online")
+def test_output_has_verdict_timings_failure_impact_and_suggestions(run_in_process, measurements):
+    result = run_in_process(*SALE, "--tls", "rsa", "--payment", "online")
     assert result.returncode == 0
     assert re.match(
         r"It holds: the longest wait, for an answer, is about 127 s \(\d+ to \d+ s\)", result.stdout
@@ -52,133 +52,137 @@ def test_output_has_verdict_timings_failure_impact_and_suggestions(here, measure
         ("--bandwidth 50", "for an answer, is about 6"),
     ],
 )
-def test_slow_verdict_names_the_worst_delay(here, measurements, options, worst):
-    result = here(*SALE, *options.split())
+def test_slow_verdict_names_the_worst_delay(run_in_process, measurements, options, worst):
+    result = run_in_process(*SALE, *options.split())
     sentence = " ".join(result.stdout.partition("\n\n")[0].split())
     assert sentence.startswith("It is slow") and worst in sentence
     assert result.returncode == 1 and "It holds" not in result.stdout
 
 
-def test_spread_out_arrivals_report_longest_wait_instead_of_total_time(here, measurements):
-    assert here(*SALE, "--over", "600").stdout.startswith("It holds: nobody waits as long as a second.")
-
-
-def test_draw_is_suggested_only_when_seats_are_scarce(here, measurements):
-    assert re.search(
-        r"Suggest a draw.*the longest wait is .* instead of", " ".join(here(*SALE).stdout.split())
+def test_spread_out_arrivals_report_longest_wait_instead_of_total_time(run_in_process, measurements):
+    assert run_in_process(*SALE, "--over", "600").stdout.startswith(
+        "It holds: nobody waits as long as a second."
     )
-    assert "draw" not in here(*SALE, "--seats", "90000").stdout
+
+
+def test_draw_is_suggested_only_when_seats_are_scarce(run_in_process, measurements):
+    assert re.search(
+        r"Suggest a draw.*the longest wait is .* instead of", " ".join(run_in_process(*SALE).stdout.split())
+    )
+    assert "draw" not in run_in_process(*SALE, "--seats", "90000").stdout
 
 
 @pytest.mark.parametrize("option", ["--over", "--typing", "--bandwidth"])
-def test_nan_is_refused_with_option_name(here, measurements, option):
-    result = here(*SALE, option, "nan")
+def test_nan_is_refused_with_option_name(run_in_process, measurements, option):
+    result = run_in_process(*SALE, option, "nan")
     assert (result.returncode, option in result.stderr, "not a number" in result.stderr) == (2, True, True)
 
 
-def test_overloaded_setup_exits_with_1_and_suggests_more_memory(here, measurements):
-    result = here("plan", "--people", "400000", "--seats", "2000")
+def test_overloaded_setup_exits_with_1_and_suggests_more_memory(run_in_process, measurements):
+    result = run_in_process("plan", "--people", "400000", "--seats", "2000")
     assert result.returncode == 1
     assert result.stdout.startswith("It does not hold for about 49 % of the people: memory")
     assert "1. Use 10 GiB of memory" in result.stdout
 
 
 @pytest.mark.parametrize("base_options", [("--processes", "0"), ("--tls", "rsa", "--memory", "1")])
-def test_suggested_options_give_the_promised_wait_and_verdict(here, measurements, base_options):
-    suggestions = re.findall(r"^\d\. .*\((--.*)\)", here(*SALE, *base_options).stdout, re.MULTILINE)
-    changes = json.loads(here(*SALE, *base_options, "--json").stdout)["changes"]
+def test_suggested_options_give_the_promised_wait_and_verdict(run_in_process, measurements, base_options):
+    suggestions = re.findall(r"^\d\. .*\((--.*)\)", run_in_process(*SALE, *base_options).stdout, re.MULTILINE)
+    changes = json.loads(run_in_process(*SALE, *base_options, "--json").stdout)["changes"]
     assert changes
     for options, change in zip(suggestions, changes, strict=True):
-        changed_plan = json.loads(here(*SALE, *base_options, *options.split(), "--json").stdout)
+        changed_plan = json.loads(run_in_process(*SALE, *base_options, *options.split(), "--json").stdout)
         assert (changed_plan["longest_wait_s"]["likely"], changed_plan["verdict"]) == (
             change["after_s"],
             change["verdict"],
         )
 
 
-def test_processes_that_alone_fill_the_memory_are_named(here, measurements):
+def test_processes_that_alone_fill_the_memory_are_named(run_in_process, measurements):
     """More cores are not credited with what fewer processes achieve."""
     options = ("--memory", "1", "--cores", "1", "--processes", "48")
-    printed = here("plan", "--people", "3000", "--seats", "2000", *options).stdout
+    printed = run_in_process("plan", "--people", "3000", "--seats", "2000", *options).stdout
     assert "the processes alone need more memory" in printed
     assert "(--processes 1)" in printed and "more cores" not in printed
 
 
-def test_a_time_is_stated_once_and_in_one_unit(here, measurements):
+def test_a_time_is_stated_once_and_in_one_unit(run_in_process, measurements):
     """A range of one value is omitted, and a change repeats the table's figure."""
-    slow = here("plan", "--people", "5000", "--seats", "9000", "--typing", "1200", "--tls", "none").stdout
+    slow = run_in_process(
+        "plan", "--people", "5000", "--seats", "9000", "--typing", "1200", "--tls", "none"
+    ).stdout
     assert re.search(r"all have an answer +20 min +20 min", slow)
-    printed = here(*SALE, "--bandwidth", "50", "--memory", "16").stdout
+    printed = run_in_process(*SALE, "--bandwidth", "50", "--memory", "16").stdout
     (wait,) = re.findall(r"is about ([\d.]+ min)", printed)
     assert set(re.findall(r"instead of ([\d.]+ \w+)", printed)) == {wait}
 
 
-def test_the_open_file_limit_is_named_when_people_exceed_it(here, measurements):
+def test_the_open_file_limit_is_named_when_people_exceed_it(run_in_process, measurements):
     """The shell's limit is often lower than the service's."""
-    printed = " ".join(here(*SALE, "--open-files", "20000").stdout.split())
+    printed = " ".join(run_in_process(*SALE, "--open-files", "20000").stdout.split())
     assert "connections per process: 17,800" in printed and "--open-files" in printed
-    assert "--open-files" not in here("plan", "--people", "9", "--seats", "9").stdout
+    assert "--open-files" not in run_in_process("plan", "--people", "9", "--seats", "9").stdout
 
 
-def test_zero_seats_are_reported_as_already_gone(here, measurements):
-    assert re.search(r"seats gone +already", here("plan", "--people", "1", "--seats", "0").stdout)
+def test_zero_seats_are_reported_as_already_gone(run_in_process, measurements):
+    assert re.search(r"seats gone +already", run_in_process("plan", "--people", "1", "--seats", "0").stdout)
 
 
 @pytest.mark.parametrize(("load", "warns"), [(0.5, False), (10_000.0, True)])
-def test_measuring_a_loaded_machine_warns(here, measurements, monkeypatch, load, warns):
+def test_measuring_a_loaded_machine_warns(run_in_process, measurements, monkeypatch, load, warns):
     """The result is kept, and would be too pessimistic from then on."""
     monkeypatch.setattr(answer.os, "getloadavg", lambda: (load, 0.0, 0.0))
-    assert ("--calibrate" in here(*SALE).stderr) is warns
+    assert ("--calibrate" in run_in_process(*SALE).stderr) is warns
 
 
-def test_a_cluster_is_extrapolated_and_not_kept(here, measurements):
+def test_a_cluster_is_extrapolated_and_not_kept(run_in_process, measurements):
     """Half of the cores answer HTTP unless --processes says otherwise."""
     what_if = ("--cores", "32", "--deciders", "4", "--events", "8")
-    assert "Extrapolated" in here(*SALE, *what_if).stdout
-    larger, same = (json.loads(here(*SALE, *options, "--json").stdout) for options in (what_if, ()))
+    assert "Extrapolated" in run_in_process(*SALE, *what_if).stdout
+    larger, same = (json.loads(run_in_process(*SALE, *options, "--json").stdout) for options in (what_if, ()))
     assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.1)
     assert (same["setup"]["cores"], same["is_extrapolated"], same["holds"]) == (2, False, True)
     assert larger["all_answered_s"]["high"] < same["all_answered_s"]["low"]
 
 
-def test_facts_about_the_proxy_are_kept_on_request(here, measurements):
+def test_facts_about_the_proxy_are_kept_on_request(run_in_process, measurements):
     """The console reads them from the calibration."""
-    here(*SALE, "--tls", "rsa", "--cores", "8", "--keep")
-    here(*SALE, "--cache")
-    kept = json.loads(here(*SALE, "--json").stdout)["calibration"]["setup"]
+    run_in_process(*SALE, "--tls", "rsa", "--cores", "8", "--keep")
+    run_in_process(*SALE, "--cache")
+    kept = json.loads(run_in_process(*SALE, "--json").stdout)["calibration"]["setup"]
     assert (kept["tls"], kept["has_cache"], kept["cores"]) == ("rsa", False, 2)
 
 
 @pytest.mark.parametrize("changed", ["__version__", "machine_name", "--calibrate"])
 def test_measurement_is_reused_until_version_or_machine_changes_or_forced(
-    here, measurements, monkeypatch, changed
+    run_in_process, measurements, monkeypatch, changed
 ):
-    here(*SALE)
+    run_in_process(*SALE)
     measurements.append(COSTS)
-    here(*SALE)
+    run_in_process(*SALE)
     assert measurements == [COSTS]
     if changed != "--calibrate":
         monkeypatch.setattr(answer, changed, "99" if changed == "__version__" else lambda: "another")
-    here(*SALE, *[changed] * (changed == "--calibrate"))
+    run_in_process(*SALE, *[changed] * (changed == "--calibrate"))
     assert measurements == []
 
 
-def test_busy_platform_falls_back_to_old_measurements_or_fails(here, measurements, monkeypatch):
+def test_busy_platform_falls_back_to_old_measurements_or_fails(run_in_process, measurements, monkeypatch):
     measurements[:] = [None, COSTS, None]
-    refused = here(*SALE)
+    refused = run_in_process(*SALE)
     assert (refused.returncode, "the platform is busy" in refused.stderr) == (3, True)
-    here(*SALE)
+    run_in_process(*SALE)
     monkeypatch.setattr(answer, "__version__", "99")
-    outdated = here(*SALE)
+    outdated = run_in_process(*SALE)
     assert (outdated.returncode, "measurements of version" in outdated.stderr) == (0, True)
 
 
-def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path):
+def test_rehearsed_times_replace_the_published_ones(run_in_process, measurements, tmp_path):
     """Each kind of failure names its own source."""
     (tmp_path / "var/cluster").mkdir(parents=True)
     result = Result(fault="processing-kill", measure="deciding", goal_s=3, deciding_s=7.5)
     (tmp_path / "var/cluster" / RESULTS_FILE).write_text(json.dumps(asdict(result)) + "\n")
-    printed = here(*SALE, "--deciders", "1").stdout
+    printed = run_in_process(*SALE, "--deciders", "1").stdout
     assert "7.5 s longer (rehearsed here), and 27 s if a machine fails (from the manual)" in printed
 
 
@@ -195,6 +199,6 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
         ((*SALE[1:], "--keep"), "nothing to keep"),
     ],
 )
-def test_wrong_arguments_are_refused_before_measuring(here, measurements, arguments, message):
-    result = here("plan", *arguments)
+def test_wrong_arguments_are_refused_before_measuring(run_in_process, measurements, arguments, message):
+    result = run_in_process("plan", *arguments)
     assert (result.returncode, message in result.stderr, measurements) == (2, True, [COSTS])

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.support.messaging.bounces import dsn, failed
+from tests.support.messaging.bounces import dsn, recipient_status
 from tests.support.notification.stage import event_spec
 from veltrix.adapters.master_key import create_master_key, derive, read_master_key
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
@@ -35,54 +35,63 @@ TERM = Term(1, 1)
 
 
 @pytest.fixture
-def piped(here, monkeypatch):
+def run_with_stdin(run_in_process, monkeypatch):
     """A function that runs a command with the given bytes on its standard input."""
 
     def run(raw, *arguments):
         with monkeypatch.context() as patch:
             patch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(raw)))
-            return here(*arguments)
+            return run_in_process(*arguments)
 
     return run
 
 
-def test_suppressions_are_added_listed_and_removed(here):
+def test_suppressions_are_added_listed_and_removed(run_in_process):
     options = ("--organizer", "acme", "--data", "d", "--json")
-    added = json.loads(here("suppression", "add", "ADA@example.org", *options).stdout)
+    added = json.loads(run_in_process("suppression", "add", "ADA@example.org", *options).stdout)
     assert (added["category"], added["reason"], added["new"]) == ("*", "manual", True)
-    assert json.loads(here("suppression", "add", "ada@example.org", *options).stdout)["new"] is False
-    here("suppression", "add", "ada@example.org", "--category", "reminder", *options)
-    listed = json.loads(here("suppression", "list", *options).stdout)
+    assert (
+        json.loads(run_in_process("suppression", "add", "ada@example.org", *options).stdout)["new"] is False
+    )
+    run_in_process("suppression", "add", "ada@example.org", "--category", "reminder", *options)
+    listed = json.loads(run_in_process("suppression", "list", *options).stdout)
     assert [row["category"] for row in listed] == ["*", "reminder"]
     assert {row["address"] for row in listed} == {added["address"]}
-    assert json.loads(here("suppression", "remove", "ada@example.org", *options).stdout) == {"removed": True}
-    gone = here("suppression", "remove", "ada@example.org", *options)
+    assert json.loads(run_in_process("suppression", "remove", "ada@example.org", *options).stdout) == {
+        "removed": True
+    }
+    gone = run_in_process("suppression", "remove", "ada@example.org", *options)
     assert gone.returncode == ExitCode.NEGATIVE
-    remaining = json.loads(here("suppression", "list", "--email", "ada@example.org", *options).stdout)
+    remaining = json.loads(
+        run_in_process("suppression", "list", "--email", "ada@example.org", *options).stdout
+    )
     assert [row["category"] for row in remaining] == ["reminder"]
 
 
-def test_suppression_commands_print_text_without_json_option(here):
+def test_suppression_commands_print_text_without_json_option(run_in_process):
     options = ("--organizer", "acme", "--data", "d")
-    assert "acme has no suppressed addresses" in here("suppression", "list", *options).stdout
+    assert "acme has no suppressed addresses" in run_in_process("suppression", "list", *options).stdout
     assert (
-        "nothing is sent to ada@example.org" in here("suppression", "add", "ada@example.org", *options).stdout
+        "nothing is sent to ada@example.org"
+        in run_in_process("suppression", "add", "ada@example.org", *options).stdout
     )
-    assert "manual" in here("suppression", "list", *options).stdout
-    assert "gets mail again" in here("suppression", "remove", "ada@example.org", *options).stdout
+    assert "manual" in run_in_process("suppression", "list", *options).stdout
+    assert "gets mail again" in run_in_process("suppression", "remove", "ada@example.org", *options).stdout
 
 
 @pytest.mark.parametrize(
     ("email", "category"), [("nobody", "*"), ("a" * 400 + "@example.org", "*"), ("ada@example.org", "news")]
 )
-def test_invalid_address_or_category_is_a_usage_error(here, email, category):
-    result = here("suppression", "add", email, "--category", category, "--organizer", "acme", "--data", "d")
+def test_invalid_address_or_category_is_a_usage_error(run_in_process, email, category):
+    result = run_in_process(
+        "suppression", "add", email, "--category", category, "--organizer", "acme", "--data", "d"
+    )
     assert result.returncode == ExitCode.USAGE
     assert "give" in result.stderr or "choose" in result.stderr or "use" in result.stderr
     assert "Traceback" not in result.stderr
 
 
-async def made(directory) -> str:
+async def create_data_directory(directory) -> str:
     """Create a data directory with one registration and its mail notice, and return the notice's id."""
     directory.mkdir()
     create_master_key(directory / "master.key")
@@ -120,12 +129,12 @@ async def made(directory) -> str:
     return identity
 
 
-async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, piped):
+async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, run_with_stdin):
     import asyncio
 
-    notice = await made(tmp_path / "d")
-    raw = dsn(failed()).replace(b"ntc_" + b"cd" * 16, notice.encode())
-    result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d", "--json")
+    notice = await create_data_directory(tmp_path / "d")
+    raw = dsn(recipient_status()).replace(b"ntc_" + b"cd" * 16, notice.encode())
+    result = await asyncio.to_thread(run_with_stdin, raw, "bounce", "--data", "d", "--json")
     assert result.returncode == 0, result.stderr
     assert json.loads(result.stdout) == {
         "notice": notice, "said": "hard", "status": "5.1.1", "suppressed": True,
@@ -136,7 +145,7 @@ async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, piped):
     await notification_settings.close()
     assert suppression.address == AddressHashes.from_secret(signer.secret).of("acme", "ada@example.org")
     assert suppression.reason == "bounce"
-    text_result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
+    text_result = await asyncio.to_thread(run_with_stdin, raw, "bounce", "--data", "d")
     assert "the mailbox does not exist (5.1.1); the address is suppressed now" in text_result.stdout
 
 
@@ -146,22 +155,22 @@ async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, piped):
         (b"", "the report is empty"),
         (b"Subject: hello\r\n\r\nhello\r\n", "the report is not a bounce report"),
         (b"x" * 2_000_000, "the report is too long for a bounce report"),
-        (dsn(failed(), back=False), "the report does not match a message we sent"),
-        (dsn(failed()), "No such notice"),
+        (dsn(recipient_status(), back=False), "the report does not match a message we sent"),
+        (dsn(recipient_status()), "No such notice"),
     ],
 )
-async def test_unusable_bounce_report_fails_permanently(tmp_path, piped, raw, message):
+async def test_unusable_bounce_report_fails_permanently(tmp_path, run_with_stdin, raw, message):
     """Exit code 65 (sysexits) tells the mail server not to retry."""
     import asyncio
 
-    await made(tmp_path / "d")
-    result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
+    await create_data_directory(tmp_path / "d")
+    result = await asyncio.to_thread(run_with_stdin, raw, "bounce", "--data", "d")
     assert result.returncode == ExitCode.UNUSABLE
     assert message in result.stderr
 
 
-def test_bounce_without_data_directory_fails_temporarily(tmp_path, piped):
+def test_bounce_without_data_directory_fails_temporarily(tmp_path, run_with_stdin):
     """Exit code 75 (sysexits) tells the mail server to retry."""
-    result = piped(dsn(failed()), "bounce", "--data", "d")
+    result = run_with_stdin(dsn(recipient_status()), "bounce", "--data", "d")
     assert result.returncode == ExitCode.TRY_LATER
     assert not (tmp_path / "d").exists()

@@ -7,7 +7,7 @@ from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.notification.notices import AttemptRow
 
 
-def walk(*notices: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:
+def make_trace(*notices: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:
     """Return the trace of a registration that was requested at 100 ms."""
     decision = Decision(0, 7, Outcome.ACCEPTED, 100, 1, "cmd", "register", first_seq=3, facts=1)
     return Walk(
@@ -17,18 +17,18 @@ def walk(*notices: Told, committed_ms: int | None = 110, published_ms: int | Non
     )
 
 
-def told(planned_ms: int | None, *attempts: AttemptRow) -> Told:
+def make_notice(planned_ms: int | None, *attempts: AttemptRow) -> Told:
     return Told("ntc", "confirmed", "email", "accepted", "", planned_ms, list(attempts))
 
 
-def after(steps: list[Step]) -> list[tuple[str, int | None]]:
+def step_durations(steps: list[Step]) -> list[tuple[str, int | None]]:
     return [(step.name, after_ms) for step, after_ms in timed(steps)]
 
 
 def test_each_notice_is_timed_from_publication_not_from_previous_notice():
-    first = told(130, AttemptRow(1, 140, 5_000, "accepted", 250, ""))
-    second = told(131, AttemptRow(1, 150, 152, "accepted", 200, ""))
-    assert after(walk(first, second).steps()) == [
+    first = make_notice(130, AttemptRow(1, 140, 5_000, "accepted", 250, ""))
+    second = make_notice(131, AttemptRow(1, 150, 152, "accepted", 200, ""))
+    assert step_durations(make_trace(first, second).steps()) == [
         *(("asked", None), ("appended", 1), ("decided", 9), ("published", 10)),
         *(("planned", 10), ("sending", 10), ("sent", 4_860)),
         *(("planned", 11), ("sending", 19), ("sent", 2)),
@@ -36,8 +36,8 @@ def test_each_notice_is_timed_from_publication_not_from_previous_notice():
 
 
 def test_step_without_timestamp_is_included_in_next_timed_step():
-    old = told(None, AttemptRow(1, 140, 141, "accepted", 250, ""))
-    assert after(walk(old, committed_ms=None, published_ms=None).steps()) == [
+    old = make_notice(None, AttemptRow(1, 140, 141, "accepted", 250, ""))
+    assert step_durations(make_trace(old, committed_ms=None, published_ms=None).steps()) == [
         *(("asked", None), ("appended", 1), ("decided", None), ("published", None)),
         *(("planned", None), ("sending", 39), ("sent", 1)),
     ]

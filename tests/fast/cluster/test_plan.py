@@ -18,23 +18,23 @@ from veltrix.ops.cluster_files import kafka
 from veltrix.ops.cluster_files.generator import Generator
 from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
 
-HERE = Tools(Path("/nowhere"), system=False)
+NO_ENGINES = Tools(Path("/nowhere"), system=False)
 
 
-def small() -> Plan:
+def small_plan() -> Plan:
     """Return a plan with one node of each kind."""
     return with_ports(
         make_plan(Profile.SMALL, 0, identity="0a1b2c"), lambda count: range(20_000, 20_000 + count)
     )
 
 
-def high() -> Plan:
+def ha_plan() -> Plan:
     """Return a high-availability plan on three test hosts."""
     return make_plan(Profile.HA, 3, "10.77.9", "0a1b2c")
 
 
 def test_profiles_have_expected_node_counts():
-    assert {kind: len(small().of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
+    assert {kind: len(small_plan().of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
     plan = with_ports(make_plan(Profile.HA, 0), free_ports)
     assert {kind: len(plan.of(kind)) for kind in ENGINES} == dict.fromkeys(ENGINES, 3)
     assert {kind: len(plan.of(kind)) for kind in SERVICES} == dict.fromkeys(SERVICES, 2)
@@ -42,8 +42,8 @@ def test_profiles_have_expected_node_counts():
 
 def test_no_two_processes_of_an_address_have_the_same_port():
     for plan in (
-        small(),
-        high(),
+        small_plan(),
+        ha_plan(),
         with_ports(make_plan(Profile.HA, 0), free_ports),
         make_plan(Profile.HA, 2, "10.77.9"),
     ):
@@ -52,12 +52,12 @@ def test_no_two_processes_of_an_address_have_the_same_port():
 
 
 def test_each_test_host_runs_one_node_of_every_kind():
-    for host in high().hosts:
-        assert [node.kind for node in high().named(host.name)] == [*ENGINES, *SERVICES]
+    for host in ha_plan().hosts:
+        assert [node.kind for node in ha_plan().named(host.name)] == [*ENGINES, *SERVICES]
 
 
 def test_plan_round_trips_through_file_and_unknown_format_is_refused(tmp_path: Path):
-    for plan in (small(), high()):
+    for plan in (small_plan(), ha_plan()):
         plan.write(tmp_path / "cluster.json")
         assert Plan.read(tmp_path / "cluster.json") == plan
     (tmp_path / "cluster.json").write_text('{"format": 99}')
@@ -66,7 +66,7 @@ def test_plan_round_trips_through_file_and_unknown_format_is_refused(tmp_path: P
 
 
 def test_name_selects_a_node_a_kind_a_host_or_all():
-    plan = high()
+    plan = ha_plan()
     assert [node.name for node in plan.named("kafka-2")] == ["kafka-2"]
     assert plan.named("processing") == plan.of(Kind.PROCESSING)
     assert {node.host for node in plan.named("host-3")} == {"host-3"}
@@ -75,13 +75,13 @@ def test_name_selects_a_node_a_kind_a_host_or_all():
         with pytest.raises(KeyError):
             plan.named(unknown)
     with pytest.raises(KeyError):
-        small().named("")
+        small_plan().named("")
 
 
 def test_broker_settings_require_majority_replication(tmp_path: Path):
-    launcher = Launcher(high(), tmp_path, HERE)
+    launcher = Launcher(ha_plan(), tmp_path, NO_ENGINES)
     launcher.write_configuration()
-    files = [launcher.generator.kafka_files(node)["server.properties"] for node in high().of(Kind.KAFKA)]
+    files = [launcher.generator.kafka_files(node)["server.properties"] for node in ha_plan().of(Kind.KAFKA)]
     configs = [dict(line.split("=", 1) for line in file.splitlines()) for file in files]
     assert {config["min.insync.replicas"] for config in configs} == {"2"}
     assert {config["default.replication.factor"] for config in configs} == {"3"}
@@ -95,8 +95,10 @@ def test_broker_settings_require_majority_replication(tmp_path: Path):
 
 
 def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Path):
-    generator = Generator(high(), None, lambda _: tmp_path, lambda _: tmp_path)
-    settings = json.loads(generator.patroni_files(high().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"])
+    generator = Generator(ha_plan(), None, lambda _: tmp_path, lambda _: tmp_path)
+    settings = json.loads(
+        generator.patroni_files(ha_plan().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"]
+    )
     dcs = settings["bootstrap"]["dcs"]
     assert (dcs["synchronous_mode"], dcs["synchronous_mode_strict"]) == ("quorum", True)
     assert dcs["ttl"] >= dcs["loop_wait"] + 2 * dcs["retry_timeout"]
@@ -106,25 +108,25 @@ def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Pat
 
 def test_new_ha_cluster_is_secured_and_an_earlier_one_stays_open(tmp_path: Path):
     """The engines of an earlier cluster have stored their addresses without TLS."""
-    assert (high().is_secured, small().is_secured) == (True, False)
-    high().write(file := tmp_path / "cluster.json")
+    assert (ha_plan().is_secured, small_plan().is_secured) == (True, False)
+    ha_plan().write(file := tmp_path / "cluster.json")
     document = json.loads(file.read_text())
     del document["is_secured"]
     file.write_text(json.dumps(document))
-    launcher = Launcher(Plan.read(file), tmp_path, HERE)
+    launcher = Launcher(Plan.read(file), tmp_path, NO_ENGINES)
     launcher.write_configuration()
     assert (launcher.config().kafka.security, launcher.access_commands()) == ("plaintext", [])
 
 
 def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Path):
-    Launcher(high(), tmp_path, HERE).write_configuration()
+    Launcher(ha_plan(), tmp_path, NO_ENGINES).write_configuration()
     roles = {}
-    for node in high().of(*SERVICES):
+    for node in ha_plan().of(*SERVICES):
         config = tomllib.loads((tmp_path / node.name / "veltrix.toml").read_text())
-        assert config["kafka"]["bootstrap_servers"] == high().endpoints(Kind.KAFKA)
+        assert config["kafka"]["bootstrap_servers"] == ha_plan().endpoints(Kind.KAFKA)
         assert (config["kafka"]["replication"], config["kafka"]["min_insync"]) == (3, 2)
-        assert config["postgres"]["hosts"] == high().endpoints(Kind.POSTGRES)
-        assert config["etcd"]["endpoints"] == high().endpoints(Kind.ETCD)
+        assert config["postgres"]["hosts"] == ha_plan().endpoints(Kind.POSTGRES)
+        assert config["etcd"]["endpoints"] == ha_plan().endpoints(Kind.ETCD)
         listener = config["http" if node.kind is Kind.REGISTRATION else "operations"]
         assert f"{listener['host']}:{listener['port']}" == node.endpoint(*node.ports)
         roles[node.kind] = config["postgres"]["user"]
@@ -138,10 +140,10 @@ def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Pa
 
 def test_missing_engine_error_names_engine_and_install_command():
     for find, engine in (
-        (HERE.kafka, "Kafka"),
-        (HERE.etcd, "etcd"),
-        (HERE.patroni, "Patroni"),
-        (HERE.postgres_programs, "PostgreSQL"),
+        (NO_ENGINES.kafka, "Kafka"),
+        (NO_ENGINES.etcd, "etcd"),
+        (NO_ENGINES.patroni, "Patroni"),
+        (NO_ENGINES.postgres_programs, "PostgreSQL"),
     ):
         with pytest.raises(EngineMissing, match="make engines") as raised:
             find()

@@ -25,7 +25,7 @@ from veltrix.lab.rehearsal.measures import (
 from veltrix.lab.rehearsal.report import BEGIN, CHECKS, END, Result
 from veltrix.ops.cluster_files.topology import Kind
 
-GOOD = Result(
+PASSING_RESULT = Result(
     fault="processing-kill",
     measure="deciding",
     goal_s=3.0,
@@ -56,7 +56,7 @@ def test_stall_is_a_period_with_pending_requests_and_no_responses(pairs, stall_s
     assert longest_stall(pairs, 1.0, 20.0) == pytest.approx(stall_s)
 
 
-def attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:
+def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:
     request = Attempt(
         0, 0, Asked.REGISTER, key, "a@example.org", "a", ("std",), round(sent_s * 1e9), Outcome.ACCEPTED
     )
@@ -72,10 +72,12 @@ def test_latency_of_retried_command_counts_from_first_attempt():
     history = History(
         EventRules("evt", {}, {}),
         (
-            attempt("a", 1.0, None, outcome=Outcome.RESET, retried=True, impatient=True),
-            attempt("a", 2.0, 2.5, status_code=202, settled_ns=round(6.0e9), answer=answer, impatient=True),
-            attempt("b", 3.0, 4.0, answer=answer),
-            attempt("c", 3.0, 5.0, status_code=503, outcome=Outcome.UNAVAILABLE),
+            make_attempt("a", 1.0, None, outcome=Outcome.RESET, retried=True, impatient=True),
+            make_attempt(
+                "a", 2.0, 2.5, status_code=202, settled_ns=round(6.0e9), answer=answer, impatient=True
+            ),
+            make_attempt("b", 3.0, 4.0, answer=answer),
+            make_attempt("c", 3.0, 5.0, status_code=503, outcome=Outcome.UNAVAILABLE),
         ),
     )
     assert decision_times(history) == [(1.0, 6.0), (3.0, 4.0)]
@@ -90,7 +92,7 @@ def test_metrics_sample_has_offsets_fenced_and_owned_counts():
     assert (dict(sample.offsets), sample.fenced, sample.owned) == ({3: 17, 11: 1000}, 2, 4)
 
 
-def looked(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
+def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
     """Return a watcher with the given (time, offsets) samples for each process name."""
     plan = make_plan(Profile.SMALL, 0, processing=2)
     samples = {
@@ -105,7 +107,7 @@ def test_the_pause_of_a_partition_is_seen_across_its_owners():
 
     The last to do so is its decider.
     """
-    offsets = looked(
+    offsets = make_watcher(
         processing_1=[(1.0, {5: 10}), (2.0, {5: 20}), (3.0, {5: 20})],
         processing_2=[(2.5, {5: 15}), (6.0, {5: 21}), (6.5, {5: 30})],
     )
@@ -125,7 +127,7 @@ def test_the_pause_of_a_partition_is_seen_across_its_owners():
     ],
 )
 def test_fenced_process_that_keeps_deciding_is_reported(tmp_path, after, log, expected):
-    offsets = looked(processing_1=[(1.0, {5: 10}), (9.0, {5: after})], processing_2=[(2.0, {5: 11})])
+    offsets = make_watcher(processing_1=[(1.0, {5: 10}), (9.0, {5: after})], processing_2=[(2.0, {5: 11})])
     registry = Registry(tmp_path)
     (tmp_path / "logs").mkdir()
     registry.log("processing-1").write_text(log)
@@ -146,21 +148,21 @@ def test_fenced_process_that_keeps_deciding_is_reported(tmp_path, after, log, ex
 
 
 def test_verdict_is_fail_for_violations_and_slow_for_missed_goals():
-    assert GOOD.verdict == "PASS"
-    assert replace(GOOD, deciding_s=3.5).verdict == "SLOW"
-    assert replace(GOOD, goal_s=None, deciding_s=60.0).verdict == "PASS"
-    assert replace(GOOD, measure="intake", deciding_s=9.0).verdict == "PASS"
-    assert replace(GOOD, measure="intake", intake_s=9.0).verdict == "SLOW"
-    assert replace(GOOD, measure="hand-over", hand_over_s=4.0).verdict == "SLOW"
-    assert replace(GOOD, after_recovery_s=5.1).verdict == "SLOW"
-    assert replace(GOOD, checks={"error pages": 1}).verdict == "FAIL"
+    assert PASSING_RESULT.verdict == "PASS"
+    assert replace(PASSING_RESULT, deciding_s=3.5).verdict == "SLOW"
+    assert replace(PASSING_RESULT, goal_s=None, deciding_s=60.0).verdict == "PASS"
+    assert replace(PASSING_RESULT, measure="intake", deciding_s=9.0).verdict == "PASS"
+    assert replace(PASSING_RESULT, measure="intake", intake_s=9.0).verdict == "SLOW"
+    assert replace(PASSING_RESULT, measure="hand-over", hand_over_s=4.0).verdict == "SLOW"
+    assert replace(PASSING_RESULT, after_recovery_s=5.1).verdict == "SLOW"
+    assert replace(PASSING_RESULT, checks={"error pages": 1}).verdict == "FAIL"
     for bad in ({"audit": "FAIL"}, {"fenced": False}, {"error": "x"}, {"checks": {"lost": 1}}):
-        assert replace(GOOD, **bad).verdict == "FAIL"
-    assert report.as_json([GOOD, replace(GOOD, deciding_s=9.0)])["verdict"] == "FAIL"
+        assert replace(PASSING_RESULT, **bad).verdict == "FAIL"
+    assert report.as_json([PASSING_RESULT, replace(PASSING_RESULT, deciding_s=9.0)])["verdict"] == "FAIL"
 
 
 def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
-    results = [replace(GOOD, deciding_s=seconds, victims=("a",)) for seconds in (1.0, 4.0, 2.0)]
+    results = [replace(PASSING_RESULT, deciding_s=seconds, victims=("a",)) for seconds in (1.0, 4.0, 2.0)]
     for result in results:
         report.append_result(tmp_path / "kept", result)
     assert report.read_results(tmp_path / "kept") == results

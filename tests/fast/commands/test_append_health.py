@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house, quick
 from tests.support.manual_clock import ManualClock
+from tests.support.platform import quick, running_platform
 from veltrix.commands.append_health import AppendHealth
 from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
 from veltrix.observability.logging import captured
@@ -17,7 +17,7 @@ def clock() -> ManualClock:
     return ManualClock()
 
 
-def later(clock: ManualClock, seconds: float) -> None:
+def advance(clock: ManualClock, seconds: float) -> None:
     clock.ms += round(seconds * 1000)
 
 
@@ -25,14 +25,14 @@ def test_brief_or_isolated_append_failures_keep_process_ready(clock: ManualClock
     """A load balancer must not remove the process during a leader election."""
     health = AppendHealth(clock)
     health.record_failure(0, "timed out")
-    later(clock, APPENDS_FAIL_S - 1)
+    advance(clock, APPENDS_FAIL_S - 1)
     health.record_failure(0, "timed out")
     assert health.can_append
     health.record_success(1)
-    later(clock, APPENDS_FAIL_S - 1)
+    advance(clock, APPENDS_FAIL_S - 1)
     health.record_failure(0, "timed out")
     assert health.can_append
-    later(clock, 10 * APPENDS_RETRY_S)
+    advance(clock, 10 * APPENDS_RETRY_S)
     health.record_failure(0, "timed out")
     assert health.can_append, "two failures that are far apart are no outage"
 
@@ -45,12 +45,12 @@ def test_persistent_append_failures_make_process_unready_until_retry_time(clock:
     """
     health = AppendHealth(clock)
     health.record_failure(0, "too few copies")
-    later(clock, APPENDS_FAIL_S)
+    advance(clock, APPENDS_FAIL_S)
     health.record_failure(0, "too few copies")
     assert not health.can_append
     health.record_check("")
     assert not health.can_append
-    later(clock, APPENDS_RETRY_S)
+    advance(clock, APPENDS_RETRY_S)
     health.record_check("")
     assert health.can_append
     health.record_failure(0, "too few copies")
@@ -68,10 +68,10 @@ def test_one_partition_that_fails_alone_leaves_the_process_ready(clock: ManualCl
     """
     health = AppendHealth(clock, partitions=12)
     health.record_failure(5, "a new leader was elected, and nobody has sent anything since")
-    later(clock, 10 * APPENDS_RETRY_S)
+    advance(clock, 10 * APPENDS_RETRY_S)
     for _ in range(10):
         health.record_failure(3, "no leader")
-        later(clock, APPENDS_FAIL_S)
+        advance(clock, APPENDS_FAIL_S)
     assert health.can_append
     health.record_failure(4, "no leader")
     assert not health.can_append
@@ -82,12 +82,12 @@ def test_a_log_that_cannot_be_used_is_noticed_without_requests(clock: ManualCloc
     health = AppendHealth(clock)
     health.record_check("the disk is full")
     assert health.can_append
-    later(clock, APPENDS_FAIL_S)
+    advance(clock, APPENDS_FAIL_S)
     health.record_check("the disk is full")
     assert (health.can_append, health.error) == (False, "the disk is full")
     health.record_success(0)
     assert health.can_append
-    later(clock, APPENDS_FAIL_S)
+    advance(clock, APPENDS_FAIL_S)
     assert not health.can_append
     health.record_check("")
     assert health.can_append
@@ -97,19 +97,19 @@ async def test_readyz_gives_503_with_remedy_only_when_commands_cannot_be_accepte
     """Other problems are reported with 200: all processes share them, so a load balancer would remove them
     all.
     """
-    async with a_house(quick(ready_checks={"reply_slot_held": lambda: False})) as house:
-        response = await house.public.get("/readyz")
+    async with running_platform(quick(ready_checks={"reply_slot_held": lambda: False})) as platform:
+        response = await platform.public.get("/readyz")
         document = response.json()
         assert (response.status_code, document["status"]) == (200, "ready")
         assert document["checks"]["reply_slot_held"] is False
         [problem] = document["problems"]
         assert "no partition for replies is free" in problem["problem"]
         assert "kafka.reply_partitions" in problem["remedy"]
-        health = house.service.base.submitter.gateway.appends
+        health = platform.service.base.submitter.gateway.appends
         health.clock = ManualClock()
         health.record_check("the disk of /data is full")
-        later(health.clock, APPENDS_FAIL_S)
-        refused = await house.public.get("/readyz")
+        advance(health.clock, APPENDS_FAIL_S)
+        refused = await platform.public.get("/readyz")
         assert (refused.status_code, refused.json()["checks"]["commands_accepted"]) == (503, False)
         [problem] = [entry for entry in refused.json()["problems"] if entry["check"] == "commands_accepted"]
         assert "requests get 503: the disk of /data is full" in problem["problem"]
@@ -117,8 +117,8 @@ async def test_readyz_gives_503_with_remedy_only_when_commands_cannot_be_accepte
 
 
 async def test_repeated_failures_of_one_partition_are_logged_once():
-    async with a_house(partitions=2) as house:
-        gateway = house.service.base.submitter.gateway
+    async with running_platform(partitions=2) as platform:
+        gateway = platform.service.base.submitter.gateway
         with captured() as lines:
             for _ in range(50):
                 gateway._append_failed("unavailable", 0, Unavailable("no leader"))

@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
-from tests.support.house import a_house, person, until
+from tests.support.platform import person, running_platform, until
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import EVENT, REGISTRATION, entity_id
@@ -24,19 +24,19 @@ EVENT_ID = entity_id(EVENT, 0, 0, "x")
 WAITING, CONFIRMED = RegistrationStatus.WAITLISTED, RegistrationStatus.CONFIRMED
 
 
-def waiting(arrival, status=WAITING):
+def make_registration(arrival, status=WAITING):
     identity = entity_id(REGISTRATION, arrival, 0, str(arrival))
     return Registration(
         identity, EVENT_ID, arrival, status, "p", EncryptedPayload("k", "c", 1, b""), (), 0, 0
     )
 
 
-def told(registration):
+def fact_about(registration):
     fact = Fact(FactKind.REGISTRATION_WAITLISTED, EVENT_ID, "acme", registration=registration)
     return NumberedFact(0, 1, registration.arrival, "c", 0, "", fact)
 
 
-class Slow:
+class BlockingQueries:
     """Fake ledger queries that set `started` and then block until `release` is set."""
 
     def __init__(self, known):
@@ -55,39 +55,39 @@ class Slow:
 
 
 async def test_changes_while_a_waitlist_is_read_are_not_lost():
-    queries = Slow([waiting(1), waiting(2), waiting(3)])
+    queries = BlockingQueries([make_registration(1), make_registration(2), make_registration(3)])
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
-    tasks = [asyncio.create_task(positions.ahead(waiting(9), 0)) for _ in range(3)]
+    tasks = [asyncio.create_task(positions.ahead(make_registration(9), 0)) for _ in range(3)]
     await queries.started.wait()
-    positions.apply(told(waiting(2, CONFIRMED)))
-    positions.apply(told(waiting(4)))
-    positions.apply(told(waiting(4)))
+    positions.apply(fact_about(make_registration(2, CONFIRMED)))
+    positions.apply(fact_about(make_registration(4)))
+    positions.apply(fact_about(make_registration(4)))
     queries.release.set()
     assert [await task for task in tasks] == [3, 3, 3]
-    positions.apply(told(waiting(0)))
-    positions.apply(told(waiting(3, CONFIRMED)))
-    assert await positions.ahead(waiting(9), 0) == 3
-    assert await positions.ahead(waiting(1), 0) == 1
+    positions.apply(fact_about(make_registration(0)))
+    positions.apply(fact_about(make_registration(3, CONFIRMED)))
+    assert await positions.ahead(make_registration(9), 0) == 3
+    assert await positions.ahead(make_registration(1), 0) == 1
 
 
 async def test_cancelled_waitlist_load_falls_back_to_ledger_and_is_retried():
-    queries = Slow([waiting(1)])
+    queries = BlockingQueries([make_registration(1)])
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
-    first = asyncio.create_task(positions.ahead(waiting(9), 0))
+    first = asyncio.create_task(positions.ahead(make_registration(9), 0))
     await queries.started.wait()
-    second = asyncio.create_task(positions.ahead(waiting(9), 0))
+    second = asyncio.create_task(positions.ahead(make_registration(9), 0))
     await asyncio.sleep(0)
     first.cancel()
     assert await second == -1
     queries.release.set()
-    assert await positions.ahead(waiting(9), 0) == 1
+    assert await positions.ahead(make_registration(9), 0) == 1
 
 
 def with_addons(arrival, *addons, status=CONFIRMED):
     """Return a registration with add-ons, each given as (ticket number, ticket type, arrival number,
     status).
     """
-    registration = waiting(arrival, status)
+    registration = make_registration(arrival, status)
     registration.seats = tuple(
         Ticket(number, category, 0, "EUR", addon=AddOn(1, asked_at, AddOnStatus(state)))
         for number, category, asked_at, state in addons
@@ -99,58 +99,60 @@ async def test_addon_waitlist_is_per_ticket_type_and_ordered_by_request():
     """Add-ons that are granted or cancelled, or whose main ticket is waitlisted, are not counted."""
     first = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"))
     second = with_addons(2, (5, "rust", 2, "waiting"), (6, "dinner", 2, "waiting"))
-    queries = Slow([first, second, with_addons(3, (8, "rust", 3, "waiting"), status=WAITING)])
+    queries = BlockingQueries([first, second, with_addons(3, (8, "rust", 3, "waiting"), status=WAITING)])
     queries.release.set()
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
     assert await positions.addons_ahead(second, 0) == {5: 1, 6: 0}
     late = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"), (9, "dinner", 4, "waiting"))
-    positions.apply(told(late))
+    positions.apply(fact_about(late))
     assert await positions.addons_ahead(late, 0) == {2: 0, 9: 1}
-    positions.apply(told(with_addons(1, (2, "rust", 1, "given"), (9, "dinner", 4, "waiting"))))
+    positions.apply(fact_about(with_addons(1, (2, "rust", 1, "given"), (9, "dinner", 4, "waiting"))))
     assert await positions.addons_ahead(second, 0) == {5: 0, 6: 0}
-    positions.apply(told(with_addons(2, (5, "rust", 2, "waiting"), status=RegistrationStatus.CANCELLED)))
+    positions.apply(
+        fact_about(with_addons(2, (5, "rust", 2, "waiting"), status=RegistrationStatus.CANCELLED))
+    )
     assert await positions.addons_ahead(late, 0) == {2: 0, 9: 0}
-    assert await positions.addons_ahead(waiting(7), 0) == {}
+    assert await positions.addons_ahead(make_registration(7), 0) == {}
 
 
 async def test_waitlist_position_is_correct_after_cancellations_and_promotions():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 100})
-        orders = [(await house.register(event, person(f"P{n}"))).json() for n in range(8)]
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 100})
+        orders = [(await platform.register(event, person(f"P{n}"))).json() for n in range(8)]
         for number in (0, 3, 5):
-            await house.public.post(f"/v1/registrations/{orders[number]['link']}/cancel")
-        last = (await house.register(event, person("Last"))).json()
+            await platform.public.post(f"/v1/registrations/{orders[number]['link']}/cancel")
+        last = (await platform.register(event, person("Last"))).json()
         assert last["registration"]["waitlist_ahead"] == 4
-        fetched = (await house.public.get(f"/v1/registrations/{last['link']}")).json()
+        fetched = (await platform.public.get(f"/v1/registrations/{last['link']}")).json()
         assert fetched["registration"]["waitlist_ahead"] == 4
 
 
 async def test_gap_in_facts_marks_cached_event_stale():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.register(event)
-        base = house.service.base
-        await until(lambda: house.service._facts._following)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event)
+        base = platform.service.base
+        await until(lambda: platform.service._facts._following)
         assert len(base.event_cache) == 1
-        lost = house.service._facts._following[0] + 7
-        await house.feed.publish(0, [replace(told(waiting(99)), seq=lost)], 1)
+        lost = platform.service._facts._following[0] + 7
+        await platform.feed.publish(0, [replace(fact_about(make_registration(99)), seq=lost)], 1)
         await until(lambda: base.event_cache._entries[event].stale)
-        assert (await house.register(event, person("Eve"))).status_code == 201
+        assert (await platform.register(event, person("Eve"))).status_code == 201
 
 
 async def test_change_published_during_event_load_wins():
-    async with a_house() as house:
-        event = await house.open_event()
-        base = house.service.base
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        base = platform.service.base
         base.event_cache._entries.clear()
-        release, read = asyncio.Event(), house.ledger.event
+        release, read = asyncio.Event(), platform.ledger.event
 
         async def slow(*arguments):
             view = await read(*arguments)
             await release.wait()
             return view
 
-        house.ledger.event = slow
+        platform.ledger.event = slow
         lookup = asyncio.create_task(base.event_cache.find(event))
         await until(lambda: base.event_cache._loading)
         view = await read(event)

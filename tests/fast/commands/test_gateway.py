@@ -9,7 +9,7 @@ import asyncio
 
 import pytest
 
-from tests.support.house import QuickLog, a_house, person, quick, strong_key, until
+from tests.support.platform import QuickLog, person, quick, running_platform, strong_key, until
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
 from veltrix.commands.gateway import SWEEP_S, OffsetWaiters
 from veltrix.commands.progress import PartitionProgress
@@ -28,93 +28,93 @@ class LossyReplies(MemoryReplies):
 
 
 async def test_concurrent_requests_with_same_key_create_one_registration():
-    async with a_house() as house:
-        event, key = await house.open_event(), strong_key()
-        responses = await asyncio.gather(*(house.register(event, idempotency_key=key) for _ in range(20)))
+    async with running_platform() as platform:
+        event, key = await platform.open_event(), strong_key()
+        responses = await asyncio.gather(*(platform.register(event, idempotency_key=key) for _ in range(20)))
         assert len({response.text for response in responses}) == 1
         replayed = [response.headers.get("idempotent-replayed") for response in responses]
         assert replayed.count(None) == 1
-        listed = await house.organizer.get(f"/v1/events/{event}/registrations")
+        listed = await platform.organizer.get(f"/v1/events/{event}/registrations")
         assert len(listed.json()["items"]) == 1
 
 
 async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
-    async with a_house() as house:
-        event, key = await house.open_event(), strong_key()
+    async with running_platform() as platform:
+        event, key = await platform.open_event(), strong_key()
         responses = await asyncio.gather(
-            *(house.register(event, person(name), idempotency_key=key) for name in ("Ada", "Eve"))
+            *(platform.register(event, person(name), idempotency_key=key) for name in ("Ada", "Eve"))
         )
         assert sorted(response.status_code for response in responses) == [201, 422]
 
 
 async def test_decision_is_read_from_ledger_when_reply_is_lost():
-    async with a_house(quick(wait_default_s=60.0), replies=LossyReplies()) as house:
-        event = await house.open_event()
-        house.replies.lost = True
+    async with running_platform(quick(wait_default_s=60.0), replies=LossyReplies()) as platform:
+        event = await platform.open_event()
+        platform.replies.lost = True
         async with asyncio.timeout(20 * SWEEP_S):
-            response = await house.register(event)
+            response = await platform.register(event)
         assert response.status_code == 201
 
 
 async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
-    async with a_house(quick(wait_default_s=60.0), replies=LossyReplies()) as house:
-        event, key = await house.open_event(), strong_key()
-        first = await house.register(event, idempotency_key=key)
-        house.replies.lost = True
-        retry = await house.register(event, idempotency_key=key)
+    async with running_platform(quick(wait_default_s=60.0), replies=LossyReplies()) as platform:
+        event, key = await platform.open_event(), strong_key()
+        first = await platform.register(event, idempotency_key=key)
+        platform.replies.lost = True
+        retry = await platform.register(event, idempotency_key=key)
         assert retry.json() == first.json()
         assert retry.headers["idempotent-replayed"] == "true"
-        other = await house.register(event, person("Eve"), idempotency_key=key)
+        other = await platform.register(event, person("Eve"), idempotency_key=key)
         assert other.json()["type"].endswith("key_reused")
 
 
 async def test_request_refused_for_overload_uses_no_encryption_key():
-    async with a_house(quick(undecided_max=4)) as house:
-        event = await house.open_event()
-        await house.pause()
+    async with running_platform(quick(undecided_max=4)) as platform:
+        event = await platform.open_event()
+        await platform.pause()
         for _ in range(2):
-            assert (await house.register(event, prefer="respond-async")).status_code == 202
-        keys = len(house.service.base.submitter.reserve)
-        assert (await house.register(event)).status_code == 503
-        assert len(house.service.base.submitter.reserve) == keys
+            assert (await platform.register(event, prefer="respond-async")).status_code == 202
+        keys = len(platform.service.base.submitter.reserve)
+        assert (await platform.register(event)).status_code == 503
+        assert len(platform.service.base.submitter.reserve) == keys
 
 
 async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
-    async with a_house() as house:
-        event = await house.open_event()
-        house.service.reconfigure(quick(wait_default_s=0.05))
-        house.log.fault = OutcomeUnknown("lost")
-        response = await house.public.post(f"/v1/events/{event}/registrations", json=person())
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        platform.service.reconfigure(quick(wait_default_s=0.05))
+        platform.log.fault = OutcomeUnknown("lost")
+        response = await platform.public.post(f"/v1/events/{event}/registrations", json=person())
         problem = response.json()
         assert (response.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
         assert response.headers["location"] == problem["location"]
-        house.log.fault = None
-        house.service.reconfigure(quick())
-        waiting = await house.public.get(response.headers["location"], headers={"prefer": "wait=0"})
+        platform.log.fault = None
+        platform.service.reconfigure(quick())
+        waiting = await platform.public.get(response.headers["location"], headers={"prefer": "wait=0"})
         assert waiting.status_code == 202
-        retry = await house.register(event, idempotency_key=problem["idempotency_key"])
+        retry = await platform.register(event, idempotency_key=problem["idempotency_key"])
         assert retry.status_code == 201
-        decided = await house.public.get(response.headers["location"])
+        decided = await platform.public.get(response.headers["location"])
         assert decided.json()["registration"] == retry.json()["registration"]
 
 
 async def test_request_succeeds_when_unknown_append_did_happen():
-    async with a_house() as house:
-        event = await house.open_event()
-        house.log.fault, house.log.keeps = OutcomeUnknown("lost"), True
-        response = await house.register(event)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        platform.log.fault, platform.log.keeps = OutcomeUnknown("lost"), True
+        response = await platform.register(event)
         assert response.status_code == 201
         assert "idempotent-replayed" not in response.headers
 
 
 async def test_unavailable_log_gives_503_and_retry_is_not_a_replay():
-    async with a_house() as house:
-        event, key = await house.open_event(), strong_key()
-        house.log.fault = Unavailable("gone")
-        response = await house.register(event, idempotency_key=key)
+    async with running_platform() as platform:
+        event, key = await platform.open_event(), strong_key()
+        platform.log.fault = Unavailable("gone")
+        response = await platform.register(event, idempotency_key=key)
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
-        house.log.fault = None
-        retry = await house.register(event, idempotency_key=key)
+        platform.log.fault = None
+        retry = await platform.register(event, idempotency_key=key)
         assert retry.status_code == 201
         assert "idempotent-replayed" not in retry.headers
 
@@ -130,63 +130,63 @@ async def test_startup_waits_for_leader_election():
                 raise Unavailable("leader epoch is newer")
             return await super().bounds(partition)
 
-    async with a_house(log=ElectingLog(2), deciding=False) as house:
-        assert house.log.failures_left < 0
+    async with running_platform(log=ElectingLog(2), deciding=False) as platform:
+        assert platform.log.failures_left < 0
 
 
 async def test_requests_beyond_held_limit_get_202_and_are_still_decided():
-    async with a_house(quick(held_requests_max=2)) as house:
-        event = await house.open_event()
-        await house.pause()
-        held = [asyncio.create_task(house.register(event, person(f"P{n}"))) for n in range(2)]
-        await until(lambda: house.service.base.submitter.gateway.held == 2)
-        third = await house.register(event, person("P3"))
+    async with running_platform(quick(held_requests_max=2)) as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        held = [asyncio.create_task(platform.register(event, person(f"P{n}"))) for n in range(2)]
+        await until(lambda: platform.service.base.submitter.gateway.held == 2)
+        third = await platform.register(event, person("P3"))
         assert third.status_code == 202
-        await house.decide()
+        await platform.decide()
         assert [(await task).status_code for task in held] == [201, 201]
-        assert (await house.public.get(third.headers["location"])).status_code == 200
-        assert house.service.base.submitter.gateway.held == 0
+        assert (await platform.public.get(third.headers["location"])).status_code == 200
+        assert platform.service.base.submitter.gateway.held == 0
 
 
 async def test_overload_reserves_queue_space_for_other_events_and_cancellations():
     """One event's registrations may fill 50% of the queue, all registrations 80%, and cancellations the
     rest.
     """
-    async with a_house(quick(undecided_max=10)) as house:
-        hot, other = await house.open_event(), await house.open_event()
-        link = (await house.register(other)).json()["link"]
-        await house.pause()
+    async with running_platform(quick(undecided_max=10)) as platform:
+        hot, other = await platform.open_event(), await platform.open_event()
+        link = (await platform.register(other)).json()["link"]
+        await platform.pause()
 
         async def register_async(event):
-            return await house.register(event, prefer="respond-async")
+            return await platform.register(event, prefer="respond-async")
 
         assert [(await register_async(hot)).status_code for _ in range(6)] == [202] * 5 + [503]
         assert [(await register_async(other)).status_code for _ in range(4)] == [202] * 3 + [503]
         headers = {"prefer": "respond-async"}
         cancels = [
-            await house.public.post(f"/v1/registrations/{link}/cancel", headers=headers) for _ in range(3)
+            await platform.public.post(f"/v1/registrations/{link}/cancel", headers=headers) for _ in range(3)
         ]
         assert [response.status_code for response in cancels] == [202, 202, 503]
         assert int(cancels[-1].headers["retry-after"]) >= 1
-        await house.decide()
-        await until(lambda: not house.service.base.submitter.gateway.progress[0].undecided)
+        await platform.decide()
+        await until(lambda: not platform.service.base.submitter.gateway.progress[0].undecided)
         assert (await register_async(hot)).status_code == 202
 
 
 async def test_requests_in_flight_count_as_undecided():
-    async with a_house(quick(undecided_max=4)) as house:
-        event = await house.open_event()
-        await house.pause()
-        release, append = asyncio.Event(), house.log.append
+    async with running_platform(quick(undecided_max=4)) as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        release, append = asyncio.Event(), platform.log.append
 
         async def slow(*arguments):
             await release.wait()
             return await append(*arguments)
 
-        house.log.append = slow
-        tasks = [asyncio.create_task(house.register(event, prefer="respond-async")) for _ in range(4)]
-        await until(lambda: house.service.base.submitter.gateway.progress[0].appending == 4)
-        response = await house.register(event)
+        platform.log.append = slow
+        tasks = [asyncio.create_task(platform.register(event, prefer="respond-async")) for _ in range(4)]
+        await until(lambda: platform.service.base.submitter.gateway.progress[0].appending == 4)
+        response = await platform.register(event)
         release.set()
         await asyncio.gather(*tasks)
         assert response.status_code == 503
@@ -203,100 +203,100 @@ async def test_reserved_encryption_keys_bridge_a_vault_outage():
                 raise Unavailable("the vault is away")
             return await super().reserve(count)
 
-    async with a_house(quick(key_block=4, keys_reserved_low=3), vault=FlakyVault()) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
-        reserve = house.service.base.submitter.reserve
+    async with running_platform(quick(key_block=4, keys_reserved_low=3), vault=FlakyVault()) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
+        reserve = platform.service.base.submitter.reserve
         await until(lambda: len(reserve) > 3)
-        house.vault.down = True
+        platform.vault.down = True
         reserved_count = len(reserve)
-        responses = [await house.register(event, person(f"P{n}")) for n in range(reserved_count)]
+        responses = [await platform.register(event, person(f"P{n}")) for n in range(reserved_count)]
         assert {response.status_code for response in responses} == {201}
-        assert (await house.public.get("/readyz")).status_code == 503
-        late = asyncio.create_task(house.register(event, person("Late")))
+        assert (await platform.public.get("/readyz")).status_code == 503
+        late = asyncio.create_task(platform.register(event, person("Late")))
         await until(lambda: not reserve.ready)
-        house.vault.down = False
+        platform.vault.down = False
         assert (await late).status_code == 201
 
 
 async def test_unused_encryption_keys_are_destroyed_on_shutdown():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.register(event)
-        unused_ids = [key_id for key_id, _ in house.service.base.submitter.reserve._keys]
-        await house.service.stop()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event)
+        unused_ids = [key_id for key_id, _ in platform.service.base.submitter.reserve._keys]
+        await platform.service.stop()
         assert unused_ids
-        assert await house.vault.keys(unused_ids) == {}
+        assert await platform.vault.keys(unused_ids) == {}
 
 
 async def test_shutdown_answers_pending_requests_and_refuses_new_ones():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.pause()
-        waiting = asyncio.create_task(house.register(event))
-        await until(lambda: house.service.base.submitter.gateway.held == 1)
-        stopping = asyncio.create_task(house.service.stop())
-        await until(lambda: house.service.base.state.stopping)
-        refused = await house.register(event)
-        await house.decide()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        waiting = asyncio.create_task(platform.register(event))
+        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        stopping = asyncio.create_task(platform.service.stop())
+        await until(lambda: platform.service.base.state.stopping)
+        refused = await platform.register(event)
+        await platform.decide()
         assert (await waiting).status_code == 201
         await stopping
         assert (refused.status_code, refused.headers["connection"]) == (503, "close")
 
 
 async def test_shutdown_answers_undecided_requests_with_202():
-    async with a_house(quick(stop_timeout_s=0.2)) as house:
-        event = await house.open_event()
-        await house.pause()
-        waiting = asyncio.create_task(house.register(event))
-        await until(lambda: house.service.base.submitter.gateway.held == 1)
-        await house.service.stop()
+    async with running_platform(quick(stop_timeout_s=0.2)) as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        waiting = asyncio.create_task(platform.register(event))
+        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await platform.service.stop()
         response = await waiting
         assert response.status_code == 202
 
 
 async def test_registrations_use_cached_event_even_after_it_changes():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
-        await house.register(event)
-        reads, read = [], house.ledger.event
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
+        await platform.register(event)
+        reads, read = [], platform.ledger.event
 
         async def counted(*arguments):
             reads.append(arguments)
             return await read(*arguments)
 
-        house.ledger.event = counted
+        platform.ledger.event = counted
         for number in range(20):
-            await house.register(event, person(f"P{number}"))
+            await platform.register(event, person(f"P{number}"))
         assert reads == []
         form = {"version": 2, "questions": [{"key": "q", "label": "Q", "required": True}]}
-        await house.organizer.patch(f"/v1/events/{event}", json={"form": form})
+        await platform.organizer.patch(f"/v1/events/{event}", json={"form": form})
         reads.clear()
-        assert (await house.register(event, person("Eve"))).status_code == 422
+        assert (await platform.register(event, person("Eve"))).status_code == 422
         assert reads == []
 
 
 async def test_registration_works_with_more_events_than_cache_entries():
-    async with a_house() as house:
-        events = [await house.open_event() for _ in range(4)]
-        cache = house.service.base.event_cache
+    async with running_platform() as platform:
+        events = [await platform.open_event() for _ in range(4)]
+        cache = platform.service.base.event_cache
         cache._max_entries = 2
         for event in events * 2:
-            assert (await house.register(event)).status_code == 201
+            assert (await platform.register(event)).status_code == 201
             assert len(cache) <= 4
         cache.mark_stale(0)
-        assert (await house.register(events[0], person("Eve"))).status_code in (201, 409)
+        assert (await platform.register(events[0], person("Eve"))).status_code in (201, 409)
 
 
 async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply():
-    async with a_house(replies=LossyReplies()) as house:
-        event = await house.open_event()
-        await house.pause()
-        house.replies.lost = True
-        queued = await house.register(event, prefer="wait=0")
-        poll = house.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
+    async with running_platform(replies=LossyReplies()) as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        platform.replies.lost = True
+        queued = await platform.register(event, prefer="wait=0")
+        poll = platform.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
         waiting = asyncio.create_task(poll)
-        await until(lambda: house.service.base.submitter.gateway.held == 1)
-        await house.decide()
+        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await platform.decide()
         assert (await waiting).json()["registration"]["status"] == "confirmed"
 
 
@@ -431,7 +431,7 @@ def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
 async def test_stuck_partition_is_reported_but_readyz_stays_200(monkeypatch):
     """Behind a load balancer, 503 would close all events."""
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
-    async with a_house() as house:
-        response = await house.public.get("/readyz")
+    async with running_platform() as platform:
+        response = await platform.public.get("/readyz")
         assert (response.status_code, response.json()["status"]) == (200, "ready")
         assert response.json()["checks"]["partitions_sound"] is False

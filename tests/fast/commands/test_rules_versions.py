@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.support.house import EVENT, a_house
+from tests.support.platform import EVENT, running_platform
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
@@ -25,48 +25,48 @@ REGISTRATION = "reg_" + "1" * 32
 SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", 100, payment="pay_1")
 
 
-async def append(house, command):
+async def append(platform, command):
     """Append a command to the first partition, and return it as the log has it."""
     envelope = Envelope("cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, None, "")
-    queued = await house.service.base.submitter.gateway.append_and_wait(envelope, 0, 0, "")
-    [record] = await house.log.read(0, queued.offset, 1, 0)
+    queued = await platform.service.base.submitter.gateway.append_and_wait(envelope, 0, 0, "")
+    [record] = await platform.log.read(0, queued.offset, 1, 0)
     return decode_command(record.value).body
 
 
 async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(monkeypatch):
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-    async with a_house(rules_version=10) as house:
-        await house.adopted()
-        before = await house.appended()
+    async with running_platform(rules_version=10) as platform:
+        await platform.adopted()
+        before = await platform.appended()
         with pytest.raises(Problem) as raised:
-            await append(house, LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,)))
+            await append(platform, LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,)))
         assert raised.value.code == "upgrade_in_progress"
-        assert await house.appended() == before
+        assert await platform.appended() == before
 
 
 async def test_a_command_is_translated_for_the_pinned_rules():
     """Rules 10 get a payment without its id."""
-    async with a_house(rules_version=10) as house:
-        await house.adopted()
-        assert await append(house, SHARED_PAYMENT) == RecordPayment(REGISTRATION, "person", 100)
+    async with running_platform(rules_version=10) as platform:
+        await platform.adopted()
+        assert await append(platform, SHARED_PAYMENT) == RecordPayment(REGISTRATION, "person", 100)
 
 
 async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monkeypatch):
     """A new partition goes from version 1 to the newest while the request waits."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 60)
-    async with a_house(rules_version=1) as house:
-        waiting = asyncio.create_task(append(house, SHARED_PAYMENT))
-        await house.adopt_newest_rules()
+    async with running_platform(rules_version=1) as platform:
+        waiting = asyncio.create_task(append(platform, SHARED_PAYMENT))
+        await platform.adopt_newest_rules()
         assert await waiting == SHARED_PAYMENT
 
 
 async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
     """The gateway learns the version from decisions, even if no command needs it."""
-    async with a_house() as house:
-        await house.adopted()
-        await house.open_event()
+    async with running_platform() as platform:
+        await platform.adopted()
+        await platform.open_event()
         monkeypatch.delattr("veltrix.commands.gateway.oldest_rules_for")
-        response = await house.organizer.post("/v1/events", json=EVENT | {"slug": "second"})
+        response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "second"})
         assert response.status_code == 201
 
 
@@ -80,17 +80,17 @@ async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, 
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     monkeypatch.setitem(NEW_COMMANDS, SettleAccount, 12)
     monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"seat": 12})
-    async with a_house(rules_version=pinned) as house:
-        await house.adopted()
+    async with running_platform(rules_version=pinned) as platform:
+        await platform.adopted()
         with pytest.raises(Problem) as raised:
-            await append(house, command)
+            await append(platform, command)
         assert raised.value.code == "upgrade_in_progress"
-        await house.adopt_newest_rules()
-        assert await append(house, command) == command
+        await platform.adopt_newest_rules()
+        assert await append(platform, command) == command
 
 
 async def test_the_commands_of_version_11_are_appended_under_its_pin():
     command = LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,))
-    async with a_house(rules_version=11) as house:
-        await house.adopted()
-        assert await append(house, command) == command
+    async with running_platform(rules_version=11) as platform:
+        await platform.adopted()
+        assert await append(platform, command) == command

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 from msgspec import UNSET
 
-from tests.support.house import a_house, person, strong_key, until
-from tests.support.series.courses import a_course
+from tests.support.platform import person, running_platform, strong_key, until
+from tests.support.series.courses import create_course_series
 from tests.support.series.processes import simulate
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
@@ -50,7 +50,7 @@ class ManualStore:
         return task, self.reads[-1]
 
 
-async def a_cache(value):
+async def make_filled_cache(value):
     store, clock = ManualStore(), ManualClock()
     cache = RecordCache(store, clock, "")
     task, read = await store.begin(cache.get("acme", "id"))
@@ -64,7 +64,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
     """Under old rules, a friend would get no ticket of their own."""
 
     async def scenario(platform):
-        event = await platform.house.open_event(pools=[{"key": "main", "capacity": 24}])
+        event = await platform.platform.open_event(pools=[{"key": "main", "capacity": 24}])
         process = await platform.start_process()
         if began_before_adoption:
             for progress in process.service.base.submitter.gateway.progress:
@@ -78,7 +78,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
             await process.post(f"/v1/events/{event}/registrations", json=body, headers=headers)
 
         await asyncio.gather(*map(register, range(12)))
-        registrations = await platform.house.ledger.registrations(Filter(event), -1, 100)
+        registrations = await platform.platform.ledger.registrations(Filter(event), -1, 100)
         assert [registration.seats[1].box not in (None, UNSET) for registration in registrations] == [
             True
         ] * 12
@@ -88,7 +88,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
 
 async def test_concurrent_callers_get_no_record_that_expired_long_ago():
     """After an idle hour, all callers wait for the first caller's read."""
-    cache, store, clock = await a_cache("old")
+    cache, store, clock = await make_filled_cache("old")
     clock.now_s += 3600
     first, read = await store.begin(cache.get("acme", "id"))
     second = asyncio.create_task(cache.get("acme", "id"))
@@ -99,7 +99,7 @@ async def test_concurrent_callers_get_no_record_that_expired_long_ago():
 
 async def test_a_read_in_progress_does_not_undo_an_invalidation():
     """The process sees its own change at once."""
-    cache, store, clock = await a_cache("old")
+    cache, store, clock = await make_filled_cache("old")
     clock.now_s += 3600
     slow, read = await store.begin(cache.get("acme", "id"))
     cache.invalidate("acme", "id")
@@ -112,7 +112,7 @@ async def test_a_read_in_progress_does_not_undo_an_invalidation():
 
 async def test_only_one_caller_waits_for_a_store_that_is_failing():
     """The others use the last value, so that pages work during an outage."""
-    cache, store, clock = await a_cache("old")
+    cache, store, clock = await make_filled_cache("old")
     for has_failed in (False, True):
         clock.now_s += 3600
         task, read = await store.begin(cache.get("acme", "id"))
@@ -144,8 +144,8 @@ async def test_a_failed_read_does_not_restore_a_revoked_key():
 
 async def test_a_read_does_not_replace_a_newer_event_for_mails():
     """A fact arrived while the ledger was read."""
-    async with a_house() as house:
-        view = await house.ledger.event(await house.open_event())
+    async with running_platform() as platform:
+        view = await platform.ledger.event(await platform.open_event())
     store, newer = ManualStore(), replace(view.event, version=view.event.version + 1)
     events = NoticeEvents(store, ManualClock())
     slow, read = await store.begin(events.get(newer.id))
@@ -156,8 +156,12 @@ async def test_a_read_does_not_replace_a_newer_event_for_mails():
 
 async def test_an_event_stays_stale_if_facts_are_lost_during_its_read(monkeypatch):
     """The lost facts may be newer than what was read."""
-    async with a_house() as house:
-        event, cache, read = await house.open_event(), house.service.base.event_cache, house.ledger.event
+    async with running_platform() as platform:
+        event, cache, read = (
+            await platform.open_event(),
+            platform.service.base.event_cache,
+            platform.ledger.event,
+        )
         cache._entries.clear()
 
         async def read_before_a_gap(event_id):
@@ -165,47 +169,47 @@ async def test_an_event_stays_stale_if_facts_are_lost_during_its_read(monkeypatc
             cache.mark_stale(0)
             return view
 
-        monkeypatch.setattr(house.ledger, "event", read_before_a_gap)
+        monkeypatch.setattr(platform.ledger, "event", read_before_a_gap)
         assert (await cache.find(event)).stale
 
 
 async def test_a_late_reply_puts_nobody_back_on_the_waitlist():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         _, cancelled, last = [
-            (await house.register(event, person(name))).json() for name in ("Ada", "Bo", "Cy")
+            (await platform.register(event, person(name))).json() for name in ("Ada", "Bo", "Cy")
         ]
-        waiting = await house.ledger.registration(cancelled["registration"]["id"])
-        assert (await house.public.post(f"/v1/registrations/{cancelled['link']}/cancel")).is_success
+        waiting = await platform.ledger.registration(cancelled["registration"]["id"])
+        assert (await platform.public.post(f"/v1/registrations/{cancelled['link']}/cancel")).is_success
         fact = Fact(FactKind.REGISTRATION_WAITLISTED, event, "acme", registration=waiting)
-        house.service.base.waitlists.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
-        behind = await house.ledger.registration(last["registration"]["id"])
-        assert await house.service.base.waitlists.ahead(behind, 0) == 0
+        platform.service.base.waitlists.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
+        behind = await platform.ledger.registration(last["registration"]["id"])
+        assert await platform.service.base.waitlists.ahead(behind, 0) == 0
 
 
 async def test_a_course_is_not_sold_in_parts_while_its_series_cannot_be_read(monkeypatch):
     """The buyer is asked to try again."""
-    async with a_house() as house:
-        series, events = await a_course(house)
-        house.service.base.stores.series._cache.invalidate("acme", series)
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        platform.service.base.stores.series._cache.invalidate("acme", series)
 
         async def unavailable(*_):
             raise Unavailable("down")
 
-        monkeypatch.setattr(house.documents, "document", unavailable)
-        assert (await house.register(events[1])).status_code == 503
+        monkeypatch.setattr(platform.documents, "document", unavailable)
+        assert (await platform.register(events[1])).status_code == 503
 
 
 async def test_a_repeated_registration_is_not_validated_against_a_newer_form():
-    async with a_house() as house:
-        event, key = await house.open_event(), strong_key()
-        first = await house.register(event, idempotency_key=key)
+    async with running_platform() as platform:
+        event, key = await platform.open_event(), strong_key()
+        first = await platform.register(event, idempotency_key=key)
         question = {"key": "size", "kind": "text", "label": "Size", "required": True}
         path = f"/v1/events/{event}"
-        version = {"if-match": (await house.organizer.get(path)).headers["etag"]}
+        version = {"if-match": (await platform.organizer.get(path)).headers["etag"]}
         form = {"version": 2, "questions": [question]}
-        changed = await house.organizer.patch(path, json={"form": form}, headers=version)
+        changed = await platform.organizer.patch(path, json={"form": form}, headers=version)
         assert changed.is_success, changed.text
-        assert (await house.register(event)).status_code == 422
-        repeated = await house.register(event, idempotency_key=key)
+        assert (await platform.register(event)).status_code == 422
+        repeated = await platform.register(event, idempotency_key=key)
         assert (repeated.status_code, repeated.json()["link"]) == (201, first.json()["link"])

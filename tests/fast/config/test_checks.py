@@ -13,7 +13,7 @@ from veltrix.config.reference import reference
 HOME = {"HOME": "/home/someone"}
 
 
-def told(**variables):
+def load_error(**variables):
     """Return the error text for these environment variables, given without their prefix."""
     environ = HOME | {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
     with pytest.raises(ConfigError) as caught:
@@ -63,7 +63,7 @@ def told(**variables):
 )
 def test_contradictions_name_both_keys_and_values(variables, keys):
     """Each contradiction names the keys, the values that are in effect, where they came from and a remedy."""
-    text = told(**variables)
+    text = load_error(**variables)
     for key in keys:
         assert key in text
     assert "contradicts" in text
@@ -84,7 +84,9 @@ def test_smtp_password_without_tls_is_allowed_for_localhost():
 def test_password_and_password_file_exclude_each_other(tmp_path):
     """Two sources of one password are an error that names both."""
     (tmp_path / "password").write_text("a", encoding="utf-8")
-    text = told(smtp_username="me", smtp_password="hunter2", smtp_password_file=str(tmp_path / "password"))
+    text = load_error(
+        smtp_username="me", smtp_password="hunter2", smtp_password_file=str(tmp_path / "password")
+    )
     assert "smtp.password_file" in text
     assert "smtp.password (VELTRIX_SMTP_PASSWORD) are both given" in text
 

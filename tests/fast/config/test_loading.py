@@ -12,19 +12,19 @@ from veltrix.config.model import SETTINGS
 HOME = {"HOME": "/home/someone"}
 
 
-def write(tmp_path, text, name="veltrix.toml"):
+def write_config(tmp_path, text, name="veltrix.toml"):
     path = tmp_path / name
     path.write_text(text, encoding="utf-8")
     return path
 
 
-def problems(file=None, overrides=None, environ=None):
+def load_problems(file=None, overrides=None, environ=None):
     with pytest.raises(ConfigError) as caught:
         load(file, overrides, HOME | (environ or {}))
     return caught.value.problems
 
 
-def only(errors):
+def single_message(errors):
     """Assert that there is exactly one problem, and return its text."""
     assert len(errors) == 1, errors
     return str(errors[0])
@@ -51,7 +51,7 @@ def test_every_default_passes_its_own_check(tmp_path):
             section = setting.section
             lines.append(f"[{section}]")
         lines.append(f"{setting.name} = {json.dumps(setting.kind.show(setting.default))}")
-    assert load(write(tmp_path, "\n".join(lines)), environ=HOME).config == load(environ=HOME).config
+    assert load(write_config(tmp_path, "\n".join(lines)), environ=HOME).config == load(environ=HOME).config
 
 
 def test_the_configuration_is_frozen():
@@ -62,7 +62,7 @@ def test_the_configuration_is_frozen():
 
 
 def test_options_override_variables_which_override_file_and_defaults(tmp_path):
-    file = write(tmp_path, "[http]\nhost = '10.0.0.1'\nport = 1001\nbacklog = 100\n")
+    file = write_config(tmp_path, "[http]\nhost = '10.0.0.1'\nport = 1001\nbacklog = 100\n")
     loaded = load(
         file,
         {"http.port": ("--port", "1003")},
@@ -80,9 +80,9 @@ def test_options_override_variables_which_override_file_and_defaults(tmp_path):
 def test_explicit_file_overrides_variable_which_overrides_user_file(tmp_path):
     user_directory = tmp_path / "xdg" / "veltrix"
     user_directory.mkdir(parents=True)
-    write(user_directory, "[http]\nport = 1\n")
-    second = write(tmp_path, "[http]\nport = 2\n", "second.toml")
-    third = write(tmp_path, "[http]\nport = 3\n", "third.toml")
+    write_config(user_directory, "[http]\nport = 1\n")
+    second = write_config(tmp_path, "[http]\nport = 2\n", "second.toml")
+    third = write_config(tmp_path, "[http]\nport = 3\n", "third.toml")
     environ = HOME | {"XDG_CONFIG_HOME": str(tmp_path / "xdg")}
     assert load(environ=environ).config.http.port == 1
     environ["VELTRIX_CONFIG"] = str(second)
@@ -113,15 +113,15 @@ def test_relative_paths_start_at_the_file(tmp_path, monkeypatch):
     (tmp_path / "etc").mkdir()
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")
-    file = write(tmp_path / "etc", "[data]\ndirectory = 'data'\n")
+    file = write_config(tmp_path / "etc", "[data]\ndirectory = 'data'\n")
     assert load(file, environ=HOME).config.data.directory == tmp_path / "etc" / "data"
     overrides = {"data.directory": ("--data", "data")}
     assert load(file, overrides, HOME).config.data.directory == tmp_path / "here" / "data"
 
 
 def test_problems_of_all_sources_are_reported_together(tmp_path):
-    file = write(tmp_path, "[http]\nprot = 8080\nbacklog = 'many'\n[smpt]\nhost = 'x'\n")
-    errors = problems(file, {"http.port": ("--port", "x")}, {"VELTRIX_LOG_LEVEL": "info"})
+    file = write_config(tmp_path, "[http]\nprot = 8080\nbacklog = 'many'\n[smpt]\nhost = 'x'\n")
+    errors = load_problems(file, {"http.port": ("--port", "x")}, {"VELTRIX_LOG_LEVEL": "info"})
     assert [problem.key for problem in errors] == [
         "http.prot",
         "[smpt]",
@@ -200,22 +200,24 @@ def test_problems_of_a_file_name_place_value_and_remedy(tmp_path, text, expected
     if expected == "raw NUL":
         expected = "the file is not valid TOML"  # a NUL cannot even be written into TOML
         text = text.replace("\\u0000", "\0")
-    file = write(tmp_path, text)
-    message = only(problems(file))
+    file = write_config(tmp_path, text)
+    message = single_message(load_problems(file))
     assert expected in message
     assert str(file) in message
 
 
 def test_unreadable_config_file_is_reported(tmp_path):
-    assert "does not exist" in only(problems(tmp_path / "none.toml"))
-    assert "is a directory" in only(problems(tmp_path))
+    assert "does not exist" in single_message(load_problems(tmp_path / "none.toml"))
+    assert "is a directory" in single_message(load_problems(tmp_path))
     binary = tmp_path / "binary.toml"
     binary.write_bytes(b"\xff\xfe[http]")
-    assert "is not UTF-8 text" in only(problems(binary))
+    assert "is not UTF-8 text" in single_message(load_problems(binary))
     large = tmp_path / "large.toml"
     large.write_bytes(b"#" * (1024 * 1024 + 1))
-    assert "is larger than 1 MiB" in only(problems(large))
-    assert "does not exist" in only(problems(environ={"VELTRIX_CONFIG": str(tmp_path / "none.toml")}))
+    assert "is larger than 1 MiB" in single_message(load_problems(large))
+    assert "does not exist" in single_message(
+        load_problems(environ={"VELTRIX_CONFIG": str(tmp_path / "none.toml")})
+    )
 
 
 def test_byte_order_mark_is_accepted(tmp_path):
@@ -241,7 +243,7 @@ def test_byte_order_mark_is_accepted(tmp_path):
     ],
 )
 def test_invalid_variable_is_named_with_suggestion(variable, text, expected):
-    message = only(problems(environ={variable: text}))
+    message = single_message(load_problems(environ={variable: text}))
     assert expected in message
     assert variable in message
     assert "hunter2" not in message
@@ -285,7 +287,7 @@ def test_secrets_are_masked_unless_revealed(tmp_path):
 def test_a_password_file_is_read(tmp_path):
     """The password comes from the file, without its final line break; its origin is the file."""
     (tmp_path / "password").write_text("hunter2\n", encoding="utf-8")
-    file = write(tmp_path, "[smtp]\nusername = 'me'\npassword_file = 'password'\n")
+    file = write_config(tmp_path, "[smtp]\nusername = 'me'\npassword_file = 'password'\n")
     loaded = load(file, environ=HOME)
     assert loaded.config.smtp.password == Secret("hunter2")
     assert loaded.origins["smtp.password"].where == str(tmp_path / "password")
@@ -305,7 +307,7 @@ def test_bad_password_file_is_reported_without_its_content(tmp_path, content, ex
     if content is not None:
         path.write_text(content, encoding="utf-8")
     environ = {"VELTRIX_SMTP_USERNAME": "me", "VELTRIX_SMTP_PASSWORD_FILE": str(path)}
-    message = "\n".join(map(str, problems(environ=environ)))
+    message = "\n".join(map(str, load_problems(environ=environ)))
     assert expected in message
     assert "xxxx" not in message
 

@@ -5,13 +5,13 @@ import pytest
 from veltrix.config import ConfigError, load
 
 
-def loaded(tmp_path, text):
+def load_config(tmp_path, text):
     (tmp_path / "veltrix.toml").write_text(f'data.directory = "data"\n{text}')
     return load(tmp_path / "veltrix.toml").config
 
 
 def test_a_directory_is_relative_to_the_file(tmp_path):
-    assert loaded(tmp_path, 'replica.url = "copy"').replica.url == str(tmp_path / "copy")
+    assert load_config(tmp_path, 'replica.url = "copy"').replica.url == str(tmp_path / "copy")
 
 
 @pytest.mark.parametrize(
@@ -27,4 +27,4 @@ def test_a_directory_is_relative_to_the_file(tmp_path):
 def test_an_unusable_destination_is_refused(tmp_path, text, remedy):
     """The error says what to change."""
     with pytest.raises(ConfigError, match=remedy):
-        loaded(tmp_path, text)
+        load_config(tmp_path, text)

@@ -11,10 +11,10 @@ from veltrix.config.runtime import CHANGEABLE, changed, checked, overlaid
 CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
 
-def problems_of(*assignments: str, standing: dict[str, object] | None = None) -> list[str]:
+def problems_of(*assignments: str, current: dict[str, object] | None = None) -> list[str]:
     """Return the error lines for these assignments."""
     with pytest.raises(ConfigError) as caught:
-        changed(CONFIG, standing or {}, assignments)
+        changed(CONFIG, current or {}, assignments)
     return str(caught.value).splitlines()
 
 

@@ -15,49 +15,49 @@ CONTENT = (
 )
 
 
-def mail(notice: str = "ntc_1", recipient: str = "anna@example.org") -> Mail:
+def make_mail(notice: str = "ntc_1", recipient: str = "anna@example.org") -> Mail:
     return Mail(notice, "conf@example.org", recipient, CONTENT)
 
 
 async def test_transport_is_named_email_and_accepts_mail(channel: Subject[MailTransport]):
-    assert channel.it.name == "email"
-    attempt = await channel.it.send(mail())
+    assert channel.adapter.name == "email"
+    attempt = await channel.adapter.send(make_mail())
     assert attempt.sent is Sent.ACCEPTED
     assert attempt.retry_after_s is None
 
 
 async def test_the_same_notice_may_be_sent_again(channel: Subject[MailTransport]):
     """After a lost answer the same message is sent once more, and accepted."""
-    attempts = [await channel.it.send(mail()) for _ in range(2)]
+    attempts = [await channel.adapter.send(make_mail()) for _ in range(2)]
     assert [attempt.sent for attempt in attempts] == [Sent.ACCEPTED, Sent.ACCEPTED]
 
 
 async def test_attempt_detail_contains_no_personal_data(channel: Subject[MailTransport]):
     for recipient in ("anna@example.org", "no address at all"):
-        attempt = await channel.it.send(mail("ntc_2", recipient))
+        attempt = await channel.adapter.send(make_mail("ntc_2", recipient))
         assert recipient not in attempt.detail
         assert "Anna" not in attempt.detail
 
 
 async def test_forget_accepts_any_ids_and_allows_resending(channel: Subject[MailTransport]):
-    await channel.it.send(mail())
-    await channel.it.forget(["ntc_1", "ntc_none"])
-    await channel.it.forget([])
-    assert (await channel.it.send(mail())).sent is Sent.ACCEPTED
+    await channel.adapter.send(make_mail())
+    await channel.adapter.forget(["ntc_1", "ntc_none"])
+    await channel.adapter.forget([])
+    assert (await channel.adapter.send(make_mail())).sent is Sent.ACCEPTED
 
 
 async def test_closing_twice_is_harmless(channel: Subject[MailTransport]):
     """A channel may be closed again, used or not."""
-    await channel.it.send(mail())
-    await channel.it.close()
-    await channel.it.close()
+    await channel.adapter.send(make_mail())
+    await channel.adapter.close()
+    await channel.adapter.close()
 
 
 async def test_memory_mailbox_returns_scripted_outcomes_then_accepts():
     mailbox = MemoryMailbox()
     later = Attempt(Sent.NOT_SENT, "try later", 3.0)
     mailbox.script(Sent.REFUSED, later, Sent.UNKNOWN)
-    attempts = [await mailbox.send(mail(f"ntc_{number}")) for number in range(4)]
+    attempts = [await mailbox.send(make_mail(f"ntc_{number}")) for number in range(4)]
     assert attempts == [Attempt(Sent.REFUSED), later, Attempt(Sent.UNKNOWN), Attempt(Sent.ACCEPTED)]
     assert list(mailbox.sent) == ["ntc_2", "ntc_3"]
     assert len(mailbox.tries) == 4

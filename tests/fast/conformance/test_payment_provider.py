@@ -8,8 +8,8 @@ import pytest
 
 from tests.payment_doubles.double import Fault
 from tests.support.conformance.adapters import Subject
-from tests.support.conformance.at_providers import AtProvider
-from tests.support.conformance.payment_examples import OPENING, ORDER, opening, paid
+from tests.support.conformance.payment_examples import OPENING, ORDER, open_and_pay, opening
+from tests.support.conformance.provider_harnesses import ProviderHarness
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import (
     ProviderAccount,
@@ -18,137 +18,143 @@ from veltrix.ports.payment_provider import (
     RefundState,
 )
 
-GOES_BACK = (RefundState.ON_ITS_WAY, RefundState.DONE)
+ACCEPTED_REFUND_STATES = (RefundState.ON_ITS_WAY, RefundState.DONE)
 
 
 @pytest.fixture
-def at(payment_provider: Subject[AtProvider]) -> AtProvider:
+def harness(payment_provider: Subject[ProviderHarness]) -> ProviderHarness:
     """A provider adapter with controls that simulate the payer."""
-    return payment_provider.it
+    return payment_provider.adapter
 
 
 @pytest.fixture
-def failing(at: AtProvider) -> AtProvider:
+def fallible_harness(harness: ProviderHarness) -> ProviderHarness:
     """The harness of a provider that supports fault injection."""
-    if not at.fails:
+    if not harness.fails:
         pytest.skip("it has no faults")
-    return at
+    return harness
 
 
-async def test_open_payment_has_url_and_paid_one_has_amount_and_reference(at: AtProvider):
-    opened = await at.it.open(at.account, opening())
+async def test_open_payment_has_url_and_paid_one_has_amount_and_reference(harness: ProviderHarness):
+    opened = await harness.adapter.open(harness.account, opening())
     assert (opened.state, opened.paid_minor) == (ProviderPaymentState.OPEN, 0)
     assert opened.url.startswith("http")
-    assert await at.it.look(at.account, opened.id) == replace(opened, reference=opened.reference)
-    await at.pay(opened.id)
-    payment = await at.it.look(at.account, opened.id)
+    assert await harness.adapter.look(harness.account, opened.id) == replace(
+        opened, reference=opened.reference
+    )
+    await harness.pay(opened.id)
+    payment = await harness.adapter.look(harness.account, opened.id)
     assert (payment.state, payment.paid_minor, payment.url) == (ProviderPaymentState.PAID, 30_000, "")
     assert payment.reference
     assert payment.fee_minor is None or 0 <= payment.fee_minor < 30_000
 
 
-async def test_opening_a_payment_is_idempotent(at: AtProvider):
+async def test_opening_a_payment_is_idempotent(harness: ProviderHarness):
     request = opening()
-    assert (await at.it.open(at.account, request)).id == (await at.it.open(at.account, request)).id
+    assert (await harness.adapter.open(harness.account, request)).id == (
+        await harness.adapter.open(harness.account, request)
+    ).id
 
 
-async def test_closed_payment_cannot_be_paid_and_paid_one_cannot_be_closed(at: AtProvider):
-    at.account = replace(at.account, methods=at.closable_methods)
-    opened = await at.it.open(at.account, opening())
+async def test_closed_payment_cannot_be_paid_and_paid_one_cannot_be_closed(harness: ProviderHarness):
+    harness.account = replace(harness.account, methods=harness.closable_methods)
+    opened = await harness.adapter.open(harness.account, opening())
     for _ in range(2):
-        assert (await at.it.close(at.account, opened.id)).state is ProviderPaymentState.CLOSED
-    await at.pay(opened.id)
-    assert (await at.it.look(at.account, opened.id)).state is ProviderPaymentState.CLOSED
-    other = await paid(at, id="pay_" + "2" * 32)
-    payment = await at.it.close(at.account, other.id)
+        assert (await harness.adapter.close(harness.account, opened.id)).state is ProviderPaymentState.CLOSED
+    await harness.pay(opened.id)
+    assert (await harness.adapter.look(harness.account, opened.id)).state is ProviderPaymentState.CLOSED
+    other = await open_and_pay(harness, id="pay_" + "2" * 32)
+    payment = await harness.adapter.close(harness.account, other.id)
     assert (payment.state, payment.paid_minor) == (ProviderPaymentState.PAID, 30_000)
 
 
-async def test_partial_refunds_are_idempotent_and_limited_to_amount_paid(at: AtProvider):
-    payment = await paid(at)
+async def test_partial_refunds_are_idempotent_and_limited_to_amount_paid(harness: ProviderHarness):
+    payment = await open_and_pay(harness)
     order = replace(ORDER, reference=payment.reference)
-    first = await at.it.refund(at.account, order)
-    assert first.state in GOES_BACK
-    assert (await at.it.refund(at.account, order)).id == first.id
+    first = await harness.adapter.refund(harness.account, order)
+    assert first.state in ACCEPTED_REFUND_STATES
+    assert (await harness.adapter.refund(harness.account, order)).id == first.id
     rest = replace(order, id=OPENING.id + "-2", amount_minor=20_000)
-    assert (await at.it.refund(at.account, rest)).state in GOES_BACK
+    assert (await harness.adapter.refund(harness.account, rest)).state in ACCEPTED_REFUND_STATES
     with pytest.raises(Rejected):
-        await at.it.refund(at.account, replace(order, id=OPENING.id + "-3", amount_minor=1))
-    listed = await at.it.refunds(at.account, order.reference, order.currency)
+        await harness.adapter.refund(harness.account, replace(order, id=OPENING.id + "-3", amount_minor=1))
+    listed = await harness.adapter.refunds(harness.account, order.reference, order.currency)
     assert {(refund.order, refund.amount_minor) for refund in listed} == {
         (order.id, order.amount_minor),
         (rest.id, 20_000),
     }
-    assert all(refund.state in GOES_BACK for refund in listed)
-    assert (await at.it.look(at.account, payment.id)).refunded_minor == 30_000
+    assert all(refund.state in ACCEPTED_REFUND_STATES for refund in listed)
+    assert (await harness.adapter.look(harness.account, payment.id)).refunded_minor == 30_000
 
 
-async def test_busy_provider_raises_unavailable_and_retry_succeeds(failing: AtProvider):
-    provider = failing
-    provider.disturb(Fault.BUSY)
+async def test_busy_provider_raises_unavailable_and_retry_succeeds(fallible_harness: ProviderHarness):
+    provider = fallible_harness
+    provider.inject_fault(Fault.BUSY)
     with pytest.raises(Unavailable):
-        await provider.it.open(provider.account, opening())
-    order = replace(ORDER, reference=(await paid(provider)).reference)
-    provider.disturb(Fault.BUSY)
+        await provider.adapter.open(provider.account, opening())
+    order = replace(ORDER, reference=(await open_and_pay(provider)).reference)
+    provider.inject_fault(Fault.BUSY)
     with pytest.raises(Unavailable):
-        await provider.it.refund(provider.account, order)
-    assert (await provider.it.refund(provider.account, order)).state in GOES_BACK
+        await provider.adapter.refund(provider.account, order)
+    assert (await provider.adapter.refund(provider.account, order)).state in ACCEPTED_REFUND_STATES
 
 
 @pytest.mark.parametrize("fault", [Fault.FAILED, Fault.LOST])
-async def test_retry_after_unknown_outcome_pays_and_refunds_once(failing: AtProvider, fault: Fault):
-    provider = failing
-    provider.disturb(fault)
+async def test_retry_after_unknown_outcome_pays_and_refunds_once(
+    fallible_harness: ProviderHarness, fault: Fault
+):
+    provider = fallible_harness
+    provider.inject_fault(fault)
     with pytest.raises(OutcomeUnknown):
-        await provider.it.open(provider.account, opening())
-    payment = await paid(provider, attempt=2)
+        await provider.adapter.open(provider.account, opening())
+    payment = await open_and_pay(provider, attempt=2)
     assert payment.state is ProviderPaymentState.PAID
     order = replace(ORDER, reference=payment.reference, amount_minor=14_000)
-    provider.disturb(fault)
+    provider.inject_fault(fault)
     with pytest.raises(OutcomeUnknown):
-        await provider.it.refund(provider.account, order)
-    await _until_known(provider, order)
+        await provider.adapter.refund(provider.account, order)
+    await _retry_refund(provider, order)
     rest = replace(order, id=OPENING.id + "-2", amount_minor=16_000)
     assert (
-        await provider.it.refund(provider.account, rest)
-    ).state in GOES_BACK  # would exceed the payment after a duplicate refund
+        await provider.adapter.refund(provider.account, rest)
+    ).state in ACCEPTED_REFUND_STATES  # would exceed the payment after a duplicate refund
 
 
-async def _until_known(provider: AtProvider, order: RefundOrder) -> None:
+async def _retry_refund(provider: ProviderHarness, order: RefundOrder) -> None:
     """Retry a refund until its outcome is known."""
     for attempt in range(2, 5):
         try:
             assert (
-                await provider.it.refund(provider.account, replace(order, attempt=attempt))
-            ).state in GOES_BACK
+                await provider.adapter.refund(provider.account, replace(order, attempt=attempt))
+            ).state in ACCEPTED_REFUND_STATES
         except OutcomeUnknown:
             continue
         return
     pytest.fail("the refund is never known")
 
 
-async def test_a_refund_that_fails_later_is_seen(failing: AtProvider):
-    provider = failing
-    order = replace(ORDER, reference=(await paid(provider)).reference)
-    refund = await provider.it.refund(provider.account, order)
+async def test_a_refund_that_fails_later_is_seen(fallible_harness: ProviderHarness):
+    provider = fallible_harness
+    order = replace(ORDER, reference=(await open_and_pay(provider)).reference)
+    refund = await provider.adapter.refund(provider.account, order)
     provider.fail_refund(refund.id)
-    (listed,) = await provider.it.refunds(provider.account, order.reference, order.currency)
+    (listed,) = await provider.adapter.refunds(provider.account, order.reference, order.currency)
     assert listed.state is RefundState.FAILED
 
 
-async def test_account_check_reports_live_mode_and_rejects_wrong_key(failing: AtProvider):
-    provider = failing
-    assert (await provider.it.check(provider.account)).test is False
+async def test_account_check_reports_live_mode_and_rejects_wrong_key(fallible_harness: ProviderHarness):
+    provider = fallible_harness
+    assert (await provider.adapter.check(provider.account)).test is False
     with pytest.raises(Rejected):
-        await provider.it.check(ProviderAccount("wrong"))
+        await provider.adapter.check(ProviderAccount("wrong"))
 
 
-async def test_unknown_payment_id_is_rejected(at: AtProvider):
+async def test_unknown_payment_id_is_rejected(harness: ProviderHarness):
     with pytest.raises(Rejected):
-        await at.it.look(at.account, "unknown")
+        await harness.adapter.look(harness.account, "unknown")
 
 
-async def test_closing_connections_twice_is_harmless(at: AtProvider):
-    await at.it.open(at.account, opening())
-    await at.it.close_connections()
-    await at.it.close_connections()
+async def test_closing_connections_twice_is_harmless(harness: ProviderHarness):
+    await harness.adapter.open(harness.account, opening())
+    await harness.adapter.close_connections()
+    await harness.adapter.close_connections()

@@ -15,8 +15,8 @@ from urllib.parse import urlencode
 import httpx
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.house import House, person, strong_key
+from tests.support.console.browsing import Browser, running_console
+from tests.support.platform import Platform, person, strong_key
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.console.common.api import SCOPES
 from veltrix.domain.credentials import short_event
@@ -32,9 +32,9 @@ from veltrix.web.operations import Operation
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 CONTACT, GUEST, OTHER_GUEST, RECEIVER, NOTE = "Adalind", "Gustave", "Halfdan", "Rosalba", "Notabene"
 PEOPLE = {CONTACT, GUEST, OTHER_GUEST, RECEIVER}
-LAST = ("console_openDoor", "transferRegistration", "console_signOut")
+RIGHTS_CHANGING_OPERATIONS = ("console_openDoor", "transferRegistration", "console_signOut")
 """Operations that change the caller's rights. They run last and are only checked for leaks."""
-KEPT_OUT = {
+ACCESS_DENIED_CODES = {
     "organizer_must_change",
     "unauthorized",
     "forbidden",
@@ -64,15 +64,15 @@ class Visitor:
     A `foreign` caller belongs to another organizer.
     """
 
-    who: Audience = Audience.NOBODY
+    audience: Audience = Audience.NOBODY
     scopes: frozenset[Scope] = frozenset()
     client: httpx.AsyncClient | None = None
-    places: dict[str, str] = field(default_factory=dict)
-    knows: set[str] = field(default_factory=set)
+    path_params: dict[str, str] = field(default_factory=dict)
+    visible_names: set[str] = field(default_factory=set)
     csrf: str = ""
     foreign: bool = False
 
-    def may(self, operation: Operation) -> bool | None:
+    def is_allowed(self, operation: Operation) -> bool | None:
         """Return whether the declaration grants access, or None if that depends on the resource."""
         open_to = operation.open_to or Audience.NOBODY
         if Audience.EVERYBODY in open_to:  # a key that does not suffice may be refused
@@ -80,24 +80,30 @@ class Visitor:
         if self.foreign and operation.scope is not None:
             return None
         if Audience.MEMBER in open_to:
-            return Audience.MEMBER in self.who and (operation.scope is None or self._has(operation.scope))
-        if operation.scope is not None and Audience.MEMBER not in self.who and self._has(operation.scope):
+            return Audience.MEMBER in self.audience and (
+                operation.scope is None or self._has(operation.scope)
+            )
+        if (
+            operation.scope is not None
+            and Audience.MEMBER not in self.audience
+            and self._has(operation.scope)
+        ):
             return True
-        return bool((self.who | Audience.FINDER) & open_to)
+        return bool((self.audience | Audience.FINDER) & open_to)
 
     def _has(self, scope: Scope) -> bool:
-        key, _ = new_api_key("acme", self.scopes, NoEntropy(), NoClock())
+        key, _ = new_api_key("acme", self.scopes, ZeroEntropy(), ZeroClock())
         return has_scope(key, scope)
 
 
-class Away:
+class UnavailableIdentityProvider:
     name = "Away"
 
     async def address(self, _: object) -> str:
         raise Unavailable("away")
 
 
-class NoPictures(MemoryIsolation):
+class PosterlessIsolation(MemoryIsolation):
     """Task runner that skips poster images, which are slow to render and cannot be searched for names."""
 
     async def run(self, task, content, limits):
@@ -111,38 +117,41 @@ class NoPictures(MemoryIsolation):
         return await super().run(task, replay_content(), limits)
 
 
-class NoEntropy:
+class ZeroEntropy:
     """Entropy source for API keys that are only used to evaluate scopes."""
 
     def token(self, size: int) -> bytes:
         return bytes(size)
 
 
-class NoClock:
+class ZeroClock:
     def now_ms(self) -> int:
         return 0
 
 
-class Places(dict):
+class PathParams(dict):
     """Path parameters, with placeholder values for missing ones."""
 
     def __missing__(self, name: str) -> str:
         return {"kind": "reminder", "locale": "en", "name": "badges"}.get(name, "nobody")
 
 
-def operations(house: House) -> list[Operation]:
+def operations(platform: Platform) -> list[Operation]:
     """Return all operations, with reads first because writes may remove data that could leak."""
     all_operations = [
         operation
-        for endpoint in house.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.endpoints
         for operation in endpoint.operations.values()
     ]
-    return sorted(all_operations, key=lambda operation: (operation.name in LAST, operation.method != "GET"))
+    return sorted(
+        all_operations,
+        key=lambda operation: (operation.name in RIGHTS_CHANGING_OPERATIONS, operation.method != "GET"),
+    )
 
 
-async def tried(house: House, visitor: Visitor, operation: Operation) -> httpx.Response:
-    path = operation.path.format_map(Places(visitor.places))
-    client, method = visitor.client or house.public, "HEAD" if operation.streams else operation.method
+async def call_operation(platform: Platform, visitor: Visitor, operation: Operation) -> httpx.Response:
+    path = operation.path.format_map(PathParams(visitor.path_params))
+    client, method = visitor.client or platform.public, "HEAD" if operation.streams else operation.method
     if method in ("GET", "HEAD"):
         return await client.request(method, path)
     if operation.page:
@@ -155,26 +164,26 @@ async def tried(house: House, visitor: Visitor, operation: Operation) -> httpx.R
     return await client.request(method, path, json=body, headers=headers)
 
 
-def is_refusal(response: httpx.Response) -> bool:
+def is_access_denied(response: httpx.Response) -> bool:
     if response.headers.get("location", "").startswith("/console/sign-in"):
         return True
     if response.content and response.headers.get("content-type", "").startswith("application/problem"):
-        return response.json()["type"].rpartition(":")[2] in KEPT_OUT
+        return response.json()["type"].rpartition(":")[2] in ACCESS_DENIED_CODES
     return response.status_code in (401, 403)
 
 
-class Town:
+class Scenario:
     """A platform with a three-person registration, a note, an export job and a helper link."""
 
-    def __init__(self, house: House, sign_ins, browser) -> None:
-        self.house, self.sign_ins, self.browser = house, sign_ins, browser
+    def __init__(self, platform: Platform, sign_ins, browser) -> None:
+        self.platform, self.sign_ins, self.browser = platform, sign_ins, browser
 
     async def build(self) -> None:
         """Create the registration and the other resources that paths refer to."""
-        house = self.house
-        await house.adopted()
+        platform = self.platform
+        await platform.adopted()
         questions = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
-        self.event = await house.open_event(
+        self.event = await platform.open_event(
             pools=[{"key": "main", "capacity": 90}], form=questions, passing_on=True
         )
         seats = [
@@ -183,15 +192,15 @@ class Town:
             for name in (GUEST, OTHER_GUEST)
         ]  # fmt: skip
         body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *seats]}
-        created = (await house.register(self.event, body, prefer="wait=10")).json()
+        created = (await platform.register(self.event, body, prefer="wait=10")).json()
         self.link, self.ref = created["link"], created["registration"]["id"]
         photo = {"code": short_event(self.event), "ticket": created["registration"]["seats"][0]["ticket"]}
         path = f"/v1/registrations/{self.ref}"
-        await house.organizer.patch(f"{path}/note", json={"text": NOTE, "tags": [NOTE]})
-        job = await house.organizer.post(f"/v1/events/{self.event}/exports", json={"format": "csv"})
-        door = await house.organizer.post(f"/v1/events/{self.event}/doors", json={"label": "Door"})
+        await platform.organizer.patch(f"{path}/note", json={"text": NOTE, "tags": [NOTE]})
+        job = await platform.organizer.post(f"/v1/events/{self.event}/exports", json={"format": "csv"})
+        door = await platform.organizer.post(f"/v1/events/{self.event}/doors", json={"label": "Door"})
         self.helper_link = door.json()["url"].rpartition("/")[2]
-        self.places = {
+        self.path_params = {
             "event": self.event,
             "registration": self.ref,
             "ref": self.ref,
@@ -199,19 +208,23 @@ class Town:
             "organizer": "acme",
             "door": door.json()["id"],
         } | photo
-        self.public = {"event": self.event} | photo
+        self.public_params = {"event": self.event} | photo
 
     def holder(self, link: str, audience: Audience, *visible_names: str) -> Visitor:
         """Return a visitor who has the link of a registration or ticket."""
         return Visitor(
-            audience, places=self.public | {"ref": link, "link": link, "seat": "2"}, knows={*visible_names}
+            audience,
+            path_params=self.public_params | {"ref": link, "link": link, "seat": "2"},
+            visible_names={*visible_names},
         )
 
     async def with_key(self, *scopes: Scope, organizer: str = "acme") -> Visitor:
         """Return a visitor who has an API key with these scopes."""
-        client = self.house.client(await self.house.new_key(*scopes, organizer=organizer))
+        client = self.platform.client(await self.platform.new_key(*scopes, organizer=organizer))
         visible_names = PEOPLE | {NOTE} if has_any(scopes, Scope.READ, Scope.WRITE) else PEOPLE
-        return Visitor(scopes=frozenset(scopes), client=client, places=self.places, knows=visible_names)
+        return Visitor(
+            scopes=frozenset(scopes), client=client, path_params=self.path_params, visible_names=visible_names
+        )
 
     async def member(self, role: Role, organizer: str = "acme") -> Visitor:
         """Return a visitor who is signed in to the console with this role."""
@@ -219,88 +232,92 @@ class Town:
         await browser.open("/console/account")
         csrf = browser.hidden()["csrf"]
         visible_names = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
-        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.places, visible_names, csrf)
+        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.path_params, visible_names, csrf)
 
 
 def has_any(scopes: tuple[Scope, ...], *wanted: Scope) -> bool:
     return bool({*scopes} & {*wanted})
 
 
-async def contact(scenario: Town) -> Visitor:
+async def contact(scenario: Scenario) -> Visitor:
     """Return the person who registered the group and entered all its names."""
     return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def guest(scenario: Town) -> Visitor:
+async def guest(scenario: Scenario) -> Visitor:
     """Return an attendee whom the contact registered, and who may see only their own data."""
-    return scenario.holder(scenario.house.signer.seat_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
+    return scenario.holder(scenario.platform.signer.seat_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
 
 
-async def stranger(scenario: Town) -> Visitor:
+async def stranger(scenario: Scenario) -> Visitor:
     """Return a visitor who knows all ids but has no credential."""
     forged = scenario.link[:-1] + ("a" if scenario.link[-1] != "a" else "b")
-    return Visitor(places=scenario.places | {"link": forged})
+    return Visitor(path_params=scenario.path_params | {"link": forged})
 
 
-async def passed_on(scenario: Town) -> Visitor:
+async def former_ticket_holder(scenario: Scenario) -> Visitor:
     """Return a visitor with the old link of a transferred ticket."""
-    link = scenario.house.signer.seat_link(scenario.ref, 2, 1)
+    link = scenario.platform.signer.seat_link(scenario.ref, 2, 1)
     transfer = {"seat": 2, "contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
-    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/transfer", json=transfer)
+    response = await scenario.platform.public.post(
+        f"/v1/registrations/{scenario.link}/transfer", json=transfer
+    )
     assert response.status_code == 200, response.text
     return scenario.holder(link, Audience.NOBODY)
 
 
-async def giver(scenario: Town) -> Visitor:
+async def contact_after_ticket_transfer(scenario: Scenario) -> Visitor:
     """Return a contact who transferred one ticket and must not see the recipient's data."""
-    await passed_on(scenario)
+    await former_ticket_holder(scenario)
     return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def former_contact(scenario: Town) -> Visitor:
+async def former_contact(scenario: Scenario) -> Visitor:
     """Return a contact who transferred the whole registration."""
     transfer = {"contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
-    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/transfer", json=transfer)
+    response = await scenario.platform.public.post(
+        f"/v1/registrations/{scenario.link}/transfer", json=transfer
+    )
     assert response.status_code == 200, response.text
     return scenario.holder(scenario.link, Audience.NOBODY)
 
 
-async def cancelled(scenario: Town) -> Visitor:
+async def cancelled_contact(scenario: Scenario) -> Visitor:
     """Return a contact who cancelled the registration and may still view it."""
-    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/cancel", json={})
+    response = await scenario.platform.public.post(f"/v1/registrations/{scenario.link}/cancel", json={})
     assert response.status_code == 200, response.text
     return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def erased(scenario: Town) -> Visitor:
+async def erased_contact(scenario: Scenario) -> Visitor:
     """Return a contact whose data was erased. The guests' data remains."""
     body = {"email": f"{CONTACT}@example.org"}
-    response = await scenario.house.organizer.post(f"/v1/events/{scenario.event}/erasures", json=body)
+    response = await scenario.platform.organizer.post(f"/v1/events/{scenario.event}/erasures", json=body)
     assert response.status_code == 200, response.text
     return scenario.holder(scenario.link, Audience.CONTACT, GUEST, OTHER_GUEST)
 
 
-async def revoked(scenario: Town) -> Visitor:
-    key = (await scenario.house.organizer.post("/v1/keys", json={"scopes": ["write", "admin"]})).json()
-    await scenario.house.organizer.delete(f"/v1/keys/{key['key']['id']}")
-    return Visitor(client=scenario.house.client(key["secret"]), places=scenario.places)
+async def revoked_key(scenario: Scenario) -> Visitor:
+    key = (await scenario.platform.organizer.post("/v1/keys", json={"scopes": ["write", "admin"]})).json()
+    await scenario.platform.organizer.delete(f"/v1/keys/{key['key']['id']}")
+    return Visitor(client=scenario.platform.client(key["secret"]), path_params=scenario.path_params)
 
 
-async def foreign_key(scenario: Town) -> Visitor:
+async def foreign_key(scenario: Scenario) -> Visitor:
     """Return a visitor with another organizer's API key, which has all scopes."""
     visitor = await scenario.with_key(*Scope, organizer="other")
-    visitor.foreign, visitor.knows = True, set()
+    visitor.foreign, visitor.visible_names = True, set()
     return visitor
 
 
-async def foreign_member(scenario: Town) -> Visitor:
+async def foreign_member(scenario: Scenario) -> Visitor:
     """Return an owner of another organizer."""
     visitor = await scenario.member(Role.OWNER, "other")
-    visitor.foreign, visitor.knows = True, set()
+    visitor.foreign, visitor.visible_names = True, set()
     return visitor
 
 
-async def removed(scenario: Town) -> Visitor:
+async def removed_member(scenario: Scenario) -> Visitor:
     """Return a manager who was removed while signed in."""
     visitor = await scenario.member(Role.MANAGER)
     (manager,) = [
@@ -308,11 +325,11 @@ async def removed(scenario: Town) -> Visitor:
         for colleague in await scenario.sign_ins.members.members("acme")
         if colleague.role is Role.MANAGER
     ]
-    assert (await scenario.house.organizer.delete(f"/v1/members/{manager.id}")).status_code == 204
-    return Visitor(client=visitor.client, places=scenario.places, csrf=visitor.csrf)
+    assert (await scenario.platform.organizer.delete(f"/v1/members/{manager.id}")).status_code == 204
+    return Visitor(client=visitor.client, path_params=scenario.path_params, csrf=visitor.csrf)
 
 
-async def signed_out(scenario: Town) -> Visitor:
+async def signed_out_member(scenario: Scenario) -> Visitor:
     """Return an owner who signed out but kept the session cookie."""
     visitor = await scenario.member(Role.OWNER)
     cookies = dict(visitor.client.cookies)
@@ -321,12 +338,12 @@ async def signed_out(scenario: Town) -> Visitor:
         content=urlencode({"csrf": visitor.csrf}),
         headers={"content-type": FORM_MEDIA_TYPES[0]},
     )
-    client = scenario.house.client()
+    client = scenario.platform.client()
     client.cookies.update(cookies)
-    return Visitor(client=client, places=scenario.places, csrf=visitor.csrf)
+    return Visitor(client=client, path_params=scenario.path_params, csrf=visitor.csrf)
 
 
-async def demoted(scenario: Town) -> Visitor:
+async def demoted_member(scenario: Scenario) -> Visitor:
     """Return a manager who was demoted to viewer while signed in."""
     visitor = await scenario.member(Role.MANAGER)
     (manager,) = [
@@ -334,46 +351,48 @@ async def demoted(scenario: Town) -> Visitor:
         for colleague in await scenario.sign_ins.members.members("acme")
         if colleague.role is Role.MANAGER
     ]
-    await scenario.house.organizer.patch(f"/v1/members/{manager.id}", json={"role": "viewer"})
+    await scenario.platform.organizer.patch(f"/v1/members/{manager.id}", json={"role": "viewer"})
     visitor.scopes = SCOPES[Role.VIEWER]
     return visitor
 
 
-async def helper(scenario: Town) -> Visitor:
+async def helper(scenario: Scenario) -> Visitor:
     """Return a helper whose phone is authorized to check people in."""
-    phone = Browser(scenario.house.client())
+    phone = Browser(scenario.platform.client())
     await phone.open(f"/door/{scenario.event}/join/{scenario.helper_link}")
     text = await phone.send({"name": "Tom"})
     phone.client.headers["x-door"] = re.search(r"csrf&#34;: ?&#34;(\w+)|csrf&#34;:&#34;(\w+)", text)[1]
     return Visitor(
         Audience.DOOR,
         client=phone.client,
-        places=scenario.places,
-        knows=PEOPLE,
+        path_params=scenario.path_params,
+        visible_names=PEOPLE,
         csrf=phone.client.headers["x-door"],
     )
 
 
-async def locked_out(scenario: Town) -> Visitor:
+async def revoked_helper(scenario: Scenario) -> Visitor:
     visitor = await helper(scenario)
-    await scenario.house.organizer.delete(f"/v1/events/{scenario.event}/doors/{scenario.places['door']}")
-    return Visitor(client=visitor.client, places=scenario.places)
+    await scenario.platform.organizer.delete(
+        f"/v1/events/{scenario.event}/doors/{scenario.path_params['door']}"
+    )
+    return Visitor(client=visitor.client, path_params=scenario.path_params)
 
 
-def key(*scopes: Scope):
+def api_key_factory(*scopes: Scope):
     """Return a factory for a visitor whose API key has these scopes."""
 
-    async def create_visitor(scenario: Town) -> Visitor:
+    async def create_visitor(scenario: Scenario) -> Visitor:
         return await scenario.with_key(*scopes)
 
     create_visitor.__name__ = "key_" + "_".join(scopes)
     return create_visitor
 
 
-def member(role: Role):
+def member_factory(role: Role):
     """Return a factory for a member with this role."""
 
-    async def create_visitor(scenario: Town) -> Visitor:
+    async def create_visitor(scenario: Scenario) -> Visitor:
         return await scenario.member(role)
 
     create_visitor.__name__ = f"member_{role}"
@@ -381,32 +400,49 @@ def member(role: Role):
 
 
 VISITORS = [
-    *(stranger, contact, guest, passed_on, giver, former_contact, cancelled, erased),
-    *(key(scope) for scope in Scope),
-    *(revoked, foreign_key),
-    *(member(role) for role in Role),
-    *(removed, signed_out, demoted, foreign_member, helper, locked_out),
+    *(
+        stranger,
+        contact,
+        guest,
+        former_ticket_holder,
+        contact_after_ticket_transfer,
+        former_contact,
+        cancelled_contact,
+        erased_contact,
+    ),
+    *(api_key_factory(scope) for scope in Scope),
+    *(revoked_key, foreign_key),
+    *(member_factory(role) for role in Role),
+    *(removed_member, signed_out_member, demoted_member, foreign_member, helper, revoked_helper),
 ]
 
 
 @pytest.mark.parametrize("create_visitor", VISITORS, ids=lambda factory: factory.__name__)
 async def test_every_route_enforces_its_declared_access_and_leaks_no_names(create_visitor):
-    async with a_console(provider=Away(), isolation=NoPictures()) as (house, sign_ins, browser):
-        scenario = Town(house, sign_ins, browser)
+    async with running_console(provider=UnavailableIdentityProvider(), isolation=PosterlessIsolation()) as (
+        platform,
+        sign_ins,
+        browser,
+    ):
+        scenario = Scenario(platform, sign_ins, browser)
         await scenario.build()
         visitor = await create_visitor(scenario)
         violations = []
-        for operation in operations(house):
-            response = await tried(house, visitor, operation)
-            allowed, refused = visitor.may(operation), is_refusal(response)
+        for operation in operations(platform):
+            response = await call_operation(platform, visitor, operation)
+            allowed, refused = visitor.is_allowed(operation), is_access_denied(response)
             if operation.name in ("seatsRegistration", "companionForm") and create_visitor in (
                 contact,
-                giver,
-                cancelled,
-                erased,
+                contact_after_ticket_transfer,
+                cancelled_contact,
+                erased_contact,
             ):
                 allowed = False  # they have no invitation
-            if allowed == refused and operation.name not in LAST and response.status_code not in (404, 410):
+            if (
+                allowed == refused
+                and operation.name not in RIGHTS_CHANGING_OPERATIONS
+                and response.status_code not in (404, 410)
+            ):
                 violations.append(
                     (
                         operation.name,
@@ -416,6 +452,6 @@ async def test_every_route_enforces_its_declared_access_and_leaks_no_names(creat
                 )
             response_text = response.text + json.dumps(dict(response.headers))
             seen = {name for name in (*PEOPLE, NOTE) if name.lower() in response_text.lower()}
-            if seen - visitor.knows:
-                violations.append((operation.name, "shows", sorted(seen - visitor.knows)))
+            if seen - visitor.visible_names:
+                violations.append((operation.name, "shows", sorted(seen - visitor.visible_names)))
         assert not violations, "\n".join(map(str, violations))

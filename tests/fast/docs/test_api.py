@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.docs import pages
-from tests.support.docs.reference import REGENERATE, kinds_page, operations_page, who
+from tests.support.docs.reference import REGENERATE, kinds_page, operations_page, scope_label
 
 METHODS = frozenset({"get", "post", "patch", "put", "delete"})
 
@@ -18,10 +18,10 @@ def manual() -> str:
 
 async def test_generated_reference_pages_are_up_to_date(request):
     """Run `pytest --regenerate` to update the pages."""
-    async with a_console() as (house, _, _browser):
+    async with running_console() as (platform, _, _browser):
         operations = [
             operation
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.documented
         ]
@@ -33,10 +33,10 @@ async def test_generated_reference_pages_are_up_to_date(request):
 
 
 async def test_scope_columns_match_the_declared_access():
-    async with a_console() as (house, _, _browser):
+    async with running_console() as (platform, _, _browser):
         declared = {
-            (operation.method, operation.path): who(operation)
-            for endpoint in house.service.app.paths.endpoints
+            (operation.method, operation.path): scope_label(operation)
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.documented and not operation.always
         }
@@ -53,8 +53,8 @@ async def test_scope_columns_match_the_declared_access():
 
 async def test_manual_names_exactly_the_operations_of_the_openapi_document():
     """The manual writes an operation as `GET /path` or `GET, POST /path`."""
-    async with a_console() as (house, _, _browser):
-        paths = (await house.client().get("/openapi.json")).json()["paths"]
+    async with running_console() as (platform, _, _browser):
+        paths = (await platform.client().get("/openapi.json")).json()["paths"]
     operations = {
         f"{method.upper()} {path}" for path, item in paths.items() for method in METHODS & item.keys()
     }

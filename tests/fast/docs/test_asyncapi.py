@@ -21,13 +21,13 @@ BASE = "https://tickets.example"
 
 
 @cache
-def described() -> dict[str, Any]:
+def load_spec() -> dict[str, Any]:
     spec: dict[str, Any] = yaml.safe_load(FILE.read_text(encoding="utf-8"))
     return spec
 
 
-def payload(name: str) -> jsonschema_rs.Validator:
-    spec = described()
+def payload_validator(name: str) -> jsonschema_rs.Validator:
+    spec = load_spec()
     schema = spec["components"]["messages"][name]["payload"]
     return jsonschema_rs.validator_for({**schema, "components": spec["components"]})
 
@@ -38,11 +38,11 @@ def test_generated_document_is_up_to_date(request):
             document(), sort_keys=False, allow_unicode=True, width=160, default_flow_style=None
         )
         FILE.write_text(text, encoding="utf-8")
-    assert described() == document(), "pytest --regenerate tests/fast/docs/test_asyncapi.py"
+    assert load_spec() == document(), "pytest --regenerate tests/fast/docs/test_asyncapi.py"
 
 
 def test_every_subscribable_kind_and_the_ping_have_a_described_message():
-    messages = described()["components"]["messages"]
+    messages = load_spec()["components"]["messages"]
     assert set(messages) == {kind.value for kind in PUBLIC_KINDS} | CHANGE_KINDS | {"endpoint.ping"}
     assert {message["name"] for message in messages.values()} == set(types())
     assert all(len(message["summary"].split()) >= 2 for message in messages.values())
@@ -51,20 +51,20 @@ def test_every_subscribable_kind_and_the_ping_have_a_described_message():
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
 def test_posted_fact_matches_only_its_own_schema(kind):
     posted = json.loads(encode_public_fact(FACTS[kind], BASE))
-    payload(kind).validate(posted)
+    payload_validator(kind).validate(posted)
     other = "event.created" if kind != "event.created" else "event.ended"
-    assert not payload(other).is_valid(posted)
-    assert not payload(kind).is_valid({**posted, "sequence": 7})
+    assert not payload_validator(other).is_valid(posted)
+    assert not payload_validator(kind).is_valid({**posted, "sequence": 7})
 
 
 def test_ping_matches_its_schema():
     posted = json.loads(encode_ping("ntc_1", "acme", "ep_1", 0, BASE))
     assert posted["type"] == PING
-    payload("endpoint.ping").validate(posted)
+    payload_validator("endpoint.ping").validate(posted)
 
 
 def test_every_reference_resolves():
-    spec = described()
+    spec = load_spec()
 
     def follow(value: Any) -> None:
         if isinstance(value, dict):

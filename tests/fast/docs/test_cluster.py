@@ -10,7 +10,7 @@ from veltrix.ops.cluster_files import etcd, kafka, postgres
 CLUSTER = pages.DOCS / "operators/cluster.md"
 
 
-def started() -> dict[str, dict[str, str]]:
+def engine_settings() -> dict[str, dict[str, str]]:
     """Return the settings of a three-node cluster, by engine."""
     directory = Path("/nowhere")
     nodes = [kafka.KafkaNode(number, "127.0.0.1", 9092, 9093, directory) for number in (1, 2, 3)]
@@ -27,7 +27,7 @@ def started() -> dict[str, dict[str, str]]:
 
 def test_documented_settings_match_the_generated_configuration():
     rows = list(pages.rows(pages.section(pages.read(CLUSTER), "Engine settings")))
-    actual = started()
+    actual = engine_settings()
     documented = {(row[0], pages.code(row[1])): pages.code(row[2]) for row in rows}
     assert documented == {(engine, name): actual[engine].get(name) for engine, name in documented}
     assert {engine for engine, _ in documented} == set(actual)

@@ -16,7 +16,7 @@ _SETTING = re.compile(rf"`((?:{'|'.join(SECTIONS)})\.[a-z_]+)`")
 NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
 
 
-def written(text: str) -> list[str]:
+def extract_commands(text: str) -> list[str]:
     """Return the arguments of each `veltrix` command in code spans and fenced shell blocks."""
     spans = re.findall(r"`(veltrix [^`]+)`", pages.prose(text).replace("\n", " "))
     lines = [
@@ -31,7 +31,7 @@ def written(text: str) -> list[str]:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_documented_commands_and_options_exist(name):
-    commands = written(pages.read(ROOT / name))
+    commands = extract_commands(pages.read(ROOT / name))
     assert [(command, word) for command in commands if (word := unknown(command))] == []
 
 
@@ -46,7 +46,7 @@ def test_documented_settings_exist(name):
 
 
 def test_check_detects_unknown_commands_subcommands_and_options():
-    assert written("Run `veltrix notice list --held`.") == ["notice list --held"]
+    assert extract_commands("Run `veltrix notice list --held`.") == ["notice list --held"]
     assert [unknown(line) for line in ("notice list --held", "notices", "notice lost", "audit --fast")] == [
         "", "notices", "lost", "--fast",
     ]  # fmt: skip

@@ -27,17 +27,17 @@ _MODULE = re.compile(
 )
 
 
-def is_text(name: str) -> bool:
+def is_message_key(name: str) -> bool:
     """Return whether a message catalogue has this key. An upper-case word is a wildcard."""
     entry = re.compile(f'msgctxt "{re.sub("[A-Z]+", ".+", name)}"')
     return any(entry.search(path.read_text("utf-8")) for path in ROOT.glob("src/veltrix/texts/*/source.pot"))
 
 
-def ids(paths: list[Path]) -> list[str]:
+def relative_names(paths: list[Path]) -> list[str]:
     return [path.relative_to(ROOT).as_posix() for path in paths]
 
 
-@pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
+@pytest.mark.parametrize("page", pages.pages(), ids=relative_names(pages.pages()))
 def test_relative_links_resolve(page):
     broken = []
     for target in _LINK.findall(pages.prose(pages.read(page))):
@@ -54,16 +54,18 @@ def test_relative_links_resolve(page):
     assert not broken, "\n".join(broken)
 
 
-@pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
+@pytest.mark.parametrize("page", pages.pages(), ids=relative_names(pages.pages()))
 def test_paths_named_in_backticks_exist(page):
     text = pages.prose(pages.read(page))
     missing = [name for name in _PATH.findall(text) if not (ROOT / name).exists()]
     source = ROOT / "src" / "veltrix"
-    missing += [name for name in _MODULE.findall(text) if not ((source / name).exists() or is_text(name))]
+    missing += [
+        name for name in _MODULE.findall(text) if not ((source / name).exists() or is_message_key(name))
+    ]
     assert not missing, "\n".join(missing)
 
 
-@pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
+@pytest.mark.parametrize("page", pages.pages(), ids=relative_names(pages.pages()))
 def test_no_package_registry_is_named(page):
     """Readers choose their own package registry."""
     assert list(rules.registry_findings(pages.read(page))) == []

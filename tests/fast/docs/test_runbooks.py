@@ -37,7 +37,7 @@ def test_section_has_a_check_and_a_fix(name):
 @pytest.mark.parametrize("name", NAMES)
 def test_queries_use_existing_metrics_and_labels(name):
     queries = [text for text in re.findall(r"`([^`]+)`", sections()[name]) if "veltrix_" in text]
-    assert [error for text in queries for error in promql.wrong(text)] == []
+    assert [error for text in queries for error in promql.unknown_names(text)] == []
 
 
 def test_the_log_messages_to_check_exist():

@@ -43,20 +43,20 @@ def long_lines(text: str) -> list[int]:
     ]
 
 
-def history(text: str, current: str) -> Iterator[str]:
+def historical_references(text: str, current: str) -> Iterator[str]:
     """Yield the commit hashes in a text, and the versions before the current one."""
     yield from _COMMIT.findall(text)
     for match in _VERSION.finditer(text):
         version = match[1] or match[2]
-        if (0, 1, 0) <= numbers_of(version) < numbers_of(current):
+        if (0, 1, 0) <= parse_version(version) < parse_version(current):
             yield version
 
 
-def numbers_of(version: str) -> tuple[int, ...]:
+def parse_version(version: str) -> tuple[int, ...]:
     return tuple(int(part) for part in [*re.findall(r"\d+", version), "0"][:3])
 
 
-def internals(text: str) -> list[str]:
+def find_internals(text: str) -> list[str]:
     return [*_JSON.findall(text), *_RULES_VERSION.findall(text)]
 
 
@@ -68,12 +68,12 @@ def test_prose_lines_are_short(name):
 @pytest.mark.parametrize("name", [name for name in NAMES if name not in ABOUT_RELEASES])
 def test_pages_describe_the_present(name):
     """Only the update page and the release notes name a commit or an earlier version."""
-    assert list(history(pages.read(ROOT / name), __version__)) == []
+    assert list(historical_references(pages.read(ROOT / name), __version__)) == []
 
 
 @pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("docs/organizers/")])
 def test_organizers_pages_have_no_internals(name):
-    assert internals(pages.read(ROOT / name)) == []
+    assert find_internals(pages.read(ROOT / name)) == []
 
 
 def test_line_check_reports_long_prose_but_not_unwrappable_lines():
@@ -84,11 +84,11 @@ def test_line_check_reports_long_prose_but_not_unwrappable_lines():
 
 def test_history_check_reports_only_commit_hashes_and_earlier_versions():
     text = "Since 29177fe, in 0.7.0. Tag v0.3.0, release 0.6, `af5e7c82`."
-    assert list(history(text, "0.8.0.dev0")) == ["29177fe", "af5e7c82", "0.7.0", "0.3.0", "0.6"]
+    assert list(historical_references(text, "0.8.0.dev0")) == ["29177fe", "af5e7c82", "0.7.0", "0.3.0", "0.6"]
     text = "0.8.0 on 0.0.0.0 and 10.0.1.2: 0.3 s, evt_01a2b3c4, defaced, ed25519, 1000000, Python 3.11.2."
-    assert list(history(text, "0.8.0.dev0")) == []
+    assert list(historical_references(text, "0.8.0.dev0")) == []
 
 
 @pytest.mark.parametrize("text", ["```json\n[]\n```", 'Send `{"open": true}`.', "From rules version 10 on"])
 def test_internals_check_reports_json_and_rules_versions(text):
-    assert internals(text)
+    assert find_internals(text)

@@ -12,15 +12,15 @@ from veltrix.notification.mail.custom_texts import VARIABLES
 PAGE = pages.DOCS / "api/templates.md"
 
 
-def listed(heading: str) -> set[str]:
+def documented_names(heading: str) -> set[str]:
     """Return the names in the first column of a section's table."""
     table = pages.rows(pages.section(pages.read(PAGE), heading))
     return {name for row in table for name in re.findall(r"`(\w+)`", row[0])}
 
 
 def test_every_kind_and_variable_is_listed():
-    assert listed("Kinds") == {kind.value for kind in TEMPLATED}
-    assert listed("Variables") == {variable.name for variable in VARIABLES}
+    assert documented_names("Kinds") == {kind.value for kind in TEMPLATED}
+    assert documented_names("Variables") == {variable.name for variable in VARIABLES}
     personal = {
         re.findall(r"`(\w+)`", row[0])[0]
         for row in pages.rows(pages.section(pages.read(PAGE), "Variables"))

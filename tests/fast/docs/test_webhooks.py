@@ -10,7 +10,7 @@ import pytest
 from cryptography.exceptions import InvalidSignature
 
 from tests.support.docs.webhooks import code
-from tests.support.notification.stage import Dice
+from tests.support.notification.stage import SeededRandomBytes
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key
@@ -20,14 +20,14 @@ BODY = b'{"type":"x"}'
 ENDPOINT = "ep_00112233445566778899aabbccddeeff"
 
 
-def signed(secret: str) -> dict[str, str]:
+def signed_headers(secret: str) -> dict[str, str]:
     now_s = int(time.time())
     signature = signatures([secret], ENDPOINT, "ntc_1", now_s, BODY)
     return {"webhook-id": "ntc_1", "webhook-timestamp": str(now_s), "webhook-signature": signature}
 
 
 def test_shared_secret_snippet_returns_the_fact_and_rejects_a_forged_body():
-    namespace = {"secret": SECRET, "body": BODY, "headers": signed(SECRET)}
+    namespace = {"secret": SECRET, "body": BODY, "headers": signed_headers(SECRET)}
     exec(code("verify"), namespace)
     assert namespace["fact"] == json.loads(BODY)
     with pytest.raises(Exception, match="signature"):
@@ -35,12 +35,12 @@ def test_shared_secret_snippet_returns_the_fact_and_rejects_a_forged_body():
 
 
 def test_v2a_snippet_returns_the_fact_and_rejects_a_forged_body_or_endpoint():
-    secret = new_secret(Scheme.V2A, Dice())
+    secret = new_secret(Scheme.V2A, SeededRandomBytes())
     namespace = {
         "public_key": verification_key(secret),
         "endpoint": ENDPOINT,
         "body": BODY,
-        "headers": signed(secret),
+        "headers": signed_headers(secret),
     }
     exec(code("verify-v2a"), namespace)
     assert namespace["fact"] == json.loads(BODY)
@@ -50,9 +50,9 @@ def test_v2a_snippet_returns_the_fact_and_rejects_a_forged_body_or_endpoint():
 
 
 def test_v1a_snippet_accepts_a_signed_body_and_rejects_a_forged_one():
-    secret = new_secret(Scheme.V1A, Dice())
+    secret = new_secret(Scheme.V1A, SeededRandomBytes())
     public_key = verification_key(secret)
-    namespace = {"public_key": public_key, "body": BODY, "headers": signed(secret)}
+    namespace = {"public_key": public_key, "body": BODY, "headers": signed_headers(secret)}
     exec(code("verify-v1a"), namespace)
     with pytest.raises(InvalidSignature):
         exec(code("verify-v1a"), {**namespace, "body": BODY + b" "})

@@ -71,11 +71,11 @@ class Festival:
             **{"waitlist": Waitlist(1000)} | settings,
         )
         self.partition = under_rules(rules)
-        self.move_to("04-01")
+        self.set_date("04-01")
         self.event = self.partition.create(spec.with_days(DAYS))
-        self.state = self.partition.of(self.event)
+        self.state = self.partition.state_of(self.event)
 
-    def move_to(self, day):
+    def set_date(self, day):
         self.partition.now_ms = noon_ms(day)
 
     def ask(self, command, actor=Actor.ORGANIZER):
@@ -108,15 +108,15 @@ class Festival:
 
 
 def nothing_happens(festival):
-    festival.move_to("04-29")
+    festival.set_date("04-29")
 
 
 def first_day_passes(festival):
-    festival.move_to("05-03")
+    festival.set_date("05-03")
 
 
 def first_day_is_cancelled(festival):
-    festival.move_to("04-27")
+    festival.set_date("04-27")
     assert festival.ask(commands.CancelDay("day-1", refund=True)).facts
 
 
@@ -173,26 +173,26 @@ def by_late_payment(tickets, meanwhile, **settings):
     return festival.places(order)
 
 
-STORED_WAYS = [by_waitlist, by_approval, by_approval_after_declining, by_late_payment]
-ORGANIZERS_WAYS = [by_organizer, by_added_ticket]
+DEFERRED_PATHS = [by_waitlist, by_approval, by_approval_after_declining, by_late_payment]
+ORGANIZER_PATHS = [by_organizer, by_added_ticket]
 
 
 @pytest.mark.parametrize("meanwhile", [nothing_happens, first_day_passes, first_day_is_cancelled])
 @pytest.mark.parametrize("ticket", ["first", "timed"])
-@pytest.mark.parametrize("admit", [by_checkout, by_box_office, *ORGANIZERS_WAYS, *STORED_WAYS])
+@pytest.mark.parametrize("admit", [by_checkout, by_box_office, *ORGANIZER_PATHS, *DEFERRED_PATHS])
 def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(admit, ticket, meanwhile):
     """Organizers may record a past visit."""
-    is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and admit in ORGANIZERS_WAYS)
+    is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and admit in ORGANIZER_PATHS)
     assert admit([ticket], meanwhile) == [(ticket, 4000)] * is_granted
 
 
-@pytest.mark.parametrize("admit", [by_box_office, *STORED_WAYS])
+@pytest.mark.parametrize("admit", [by_box_office, *DEFERRED_PATHS])
 def test_rules_12_still_give_out_a_past_day(admit):
     """Released rules versions are frozen, including their bugs."""
     assert admit(["first"], first_day_passes, rules=12) == [("first", 4000)]
 
 
-@pytest.mark.parametrize("admit", STORED_WAYS)
+@pytest.mark.parametrize("admit", DEFERRED_PATHS)
 def test_a_party_loses_only_its_lapsed_tickets(admit):
     """The ticket for all days keeps its price."""
     assert admit(["first", "all"], first_day_passes) == [("all", 9000)]
@@ -247,9 +247,9 @@ def test_a_late_payment_regains_no_addon_whose_slot_is_over():
     festival = Festival()
     order = festival.order("all")
     festival.ask(commands.RecordPayment(order, "ada", 9000))
-    festival.move_to("04-29")
+    festival.set_date("04-29")
     festival.ask(commands.ChooseAddOn(order, 1, "tour"), Actor.REGISTRANT)
-    festival.move_to("05-01")
+    festival.set_date("05-01")
     assert festival.ask(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
     festival.ask(commands.RecordPayment(order, "ada", 500))
     assert festival.places(order) == [("all", 9000)]
@@ -267,7 +267,7 @@ def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(tick
     """A visitor who is inside can still buy a meal."""
     festival = Festival()
     order = festival.order(ticket)
-    festival.move_to(day)
+    festival.set_date(day)
     assert festival.ask(commands.ChooseAddOn(order, 1, "meal"), Actor.REGISTRANT).decision.refusal == refusal
 
 
@@ -275,7 +275,7 @@ def test_only_organizers_change_a_ticket_after_the_event():
     """A buyer could otherwise lower what is due for a past visit."""
     festival = Festival(slots=False)
     change = commands.Move(festival.order("all"), 1, "timed")
-    festival.move_to("05-16")
+    festival.set_date("05-16")
     assert festival.ask(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
     assert festival.ask(change).decision.refusal is None
 
@@ -283,7 +283,7 @@ def test_only_organizers_change_a_ticket_after_the_event():
 def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
     """Nobody is asked to pay for a day that is over."""
     festival = Festival(transfer_grace_days=7)
-    festival.move_to("04-29")
+    festival.set_date("04-29")
     order = festival.order("first")
     festival.ask(commands.ExtendHold(order, 5 * 86_400))
     assert festival.stored(order).hold_deadline_ms == DAYS[0].ends_ms("UTC")
@@ -297,7 +297,7 @@ def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day(
     first_day_is_cancelled(festival)
     for order in orders:
         festival.ask(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
-    festival.move_to("04-29")
+    festival.set_date("04-29")
     festival.draw()
     assert [festival.places(order) for order in orders] == [[], [("all", 6000)]]
 
@@ -314,7 +314,7 @@ def test_winners_of_a_delayed_draw_get_no_past_day():
     assert festival.stored(orders[0]).status == "cancelled"
 
 
-@pytest.mark.parametrize("admit", [by_checkout, by_box_office, by_waitlist, *ORGANIZERS_WAYS])
+@pytest.mark.parametrize("admit", [by_checkout, by_box_office, by_waitlist, *ORGANIZER_PATHS])
 def test_late_joiners_pay_for_the_remaining_days(admit):
     """Two of three days remain."""
     assert admit(["all"], first_day_passes, prorated=True) == [("all", 6000)]
@@ -412,14 +412,14 @@ def random_command(random, festival):
     )
 
 
-def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
+def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
     """Run 100 random commands, and return their facts and any invariant violations."""
     random, facts, violations, orders = Random(seed), [], [], {}
     festival = Festival(5, rules, needs_approval=seed % 2 == 0, prorated=True)
-    festival.move_to("04-19")
+    festival.set_date("04-19")
     for _ in range(100):
         festival.partition.later(6 * 3600)
-        if forgets:
+        if clear_caches:
             festival.state.lapses, festival.state.settled = Lapses(festival.state.event.spec), False
         command, spec = random_command(random, festival), festival.state.event.spec
         is_buyer = isinstance(command, commands.Register) and random.random() < 0.8
@@ -433,10 +433,12 @@ def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
 
 def test_random_commands_admit_no_lapsed_ticket_with_warm_or_empty_caches(full):
     for seed in range(200 if full else 12):
-        assert play_story(seed) == (play_story(seed, forgets=True)[0], []), seed
+        assert run_random_commands(seed) == (run_random_commands(seed, clear_caches=True)[0], []), seed
 
 
 @pytest.mark.parametrize("ending", ["is over", "is cancelled"])
 def test_invariant_check_detects_the_known_bugs_of_rules_12(ending):
     """This proves that the random commands reach past and cancelled days."""
-    assert any(violation.endswith(ending) for seed in range(30) for violation in play_story(seed, 12)[1])
+    assert any(
+        violation.endswith(ending) for seed in range(30) for violation in run_random_commands(seed, 12)[1]
+    )

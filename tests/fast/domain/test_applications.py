@@ -40,23 +40,23 @@ BY_LINK = {"actor": Actor.REGISTRANT, "holder": 1}
 BOX = sealed("cmd_" + "0" * 32)
 
 
-def by_approval(capacity=10, **changes):
+def create_event_with_approval(capacity=10, **changes):
     partition = under_rules()
     return partition, partition.create(event_spec(capacity, **{"needs_approval": True, **changes}))
 
 
-def change(partition, event, spec):
+def change_event(partition, event, spec):
     assert (
         partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event).decision.refusal is None
     )
 
 
 def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
-    partition, event = by_approval(1, categories=PRICED, payment=BOTH, one_per_email=True)
+    partition, event = create_event_with_approval(1, categories=PRICED, payment=BOTH, one_per_email=True)
     judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", BOX))
     (fact,) = judgement.facts
     assert (fact.kind, fact.charges, fact.registration.invoices) == (FactKind.REGISTRATION_APPLIED, (), UNSET)
-    state = partition.of(event)
+    state = partition.state_of(event)
     assert (state.pools["main"].taken, len(state.waiting), state.counters.open_applications) == (0, 0, 1)
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
     checkout = partition.ask(ask.OpenPayment(fact.registration.id, "pay_1"), event, **BY_LINK)
@@ -65,7 +65,7 @@ def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
 
 def test_added_and_invited_people_need_no_approval():
     """The organizer has chosen them already."""
-    partition, event = by_approval()
+    partition, event = create_event_with_approval()
     partition.register(event, actor=Actor.ORGANIZER)
     partition.ask(
         ask.Register("bob", BOX, ("std",), 1, invitation=ask.Invited(1)), event, actor=Actor.REGISTRANT
@@ -86,9 +86,9 @@ def test_one_ticket_type_makes_the_whole_party_apply():
     ("terms", "method"), [(ONLINE, PaymentMethod.ONLINE), (BOTH, PaymentMethod.TRANSFER)]
 )
 def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(terms, method):
-    partition, event = by_approval(categories=PRICED, payment=terms, approval_days=3)
+    partition, event = create_event_with_approval(categories=PRICED, payment=terms, approval_days=3)
     applicant = partition.registered(event)
-    change(
+    change_event(
         partition,
         event,
         replace(partition.event(event).spec, categories=(category("std", price_minor=9_000),)),
@@ -103,7 +103,7 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
 
 
 def test_payment_deadline_after_a_late_approval_is_the_event_start():
-    partition, event = by_approval(categories=PRICED, payment=ONLINE)
+    partition, event = create_event_with_approval(categories=PRICED, payment=ONLINE)
     applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
     partition.ask(ask.Approve(applicant), event)
@@ -111,7 +111,7 @@ def test_payment_deadline_after_a_late_approval_is_the_event_start():
 
 
 def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
-    partition, event = by_approval(1)
+    partition, event = create_event_with_approval(1)
     first, second = partition.registered(event), partition.registered(event)
     partition.ask(ask.Approve(first), event)
     assert partition.ask(ask.Approve(second), event).decision.refusal is Refusal.FULL
@@ -121,7 +121,7 @@ def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
 
 
 def test_approved_applicants_are_waitlisted_in_order_of_approval():
-    partition, event = by_approval(1, waitlist=Waitlist(5))
+    partition, event = create_event_with_approval(1, waitlist=Waitlist(5))
     early, late, seated = (partition.registered(event) for _ in range(3))
     for applicant in (seated, late, early):
         partition.ask(ask.Approve(applicant), event)
@@ -138,7 +138,9 @@ def test_a_price_step_that_ran_out_does_not_block_an_approval():
         category("early", "main", "early", price_minor=100),
         category("std", price_minor=200, after="early"),
     )
-    partition, event = by_approval(pools=(PoolSpec("main", 5), PoolSpec("early", 1)), categories=steps)
+    partition, event = create_event_with_approval(
+        pools=(PoolSpec("main", 5), PoolSpec("early", 1)), categories=steps
+    )
     applicants = [partition.registered(event, "early") for _ in range(2)]
     for applicant in applicants:
         partition.ask(ask.Approve(applicant), event)
@@ -148,8 +150,10 @@ def test_a_price_step_that_ran_out_does_not_block_an_approval():
 
 def test_add_ons_are_decided_with_the_approval():
     """The last place goes to whoever is approved first."""
-    categories = (category("std"), category("dinner", "dinner", addon_to=()))
-    partition, event = by_approval(pools=(PoolSpec("main", 5), PoolSpec("dinner", 1)), categories=categories)
+    ticket_types = (category("std"), category("dinner", "dinner", addon_to=()))
+    partition, event = create_event_with_approval(
+        pools=(PoolSpec("main", 5), PoolSpec("dinner", 1)), categories=ticket_types
+    )
     applicants = [partition.registered(event, addons=((0, "dinner"),)) for _ in range(2)]
     for applicant in reversed(applicants):
         partition.ask(ask.Approve(applicant), event)
@@ -177,7 +181,7 @@ def test_registrants_cannot_bypass_approval():
 
 
 def test_guests_are_notified_only_on_approval():
-    partition, event = by_approval()
+    partition, event = create_event_with_approval()
     for command, expected in (
         (ask.Cancel, [NoticeKind.APPLICATION_WITHDRAWN]),
         (lambda applicant: ask.Decline(applicant, "ann"), [NoticeKind.DECLINED]),
@@ -193,9 +197,9 @@ def test_guests_are_notified_only_on_approval():
 
 @pytest.mark.parametrize("is_open", [True, False])
 def test_ending_an_event_notifies_open_applications_even_if_approval_was_disabled(is_open):
-    partition, event = by_approval()
+    partition, event = create_event_with_approval()
     applicant = partition.registered(event)
-    change(partition, event, replace(partition.event(event).spec, needs_approval=False))
+    change_event(partition, event, replace(partition.event(event).spec, needs_approval=False))
     if not is_open:
         partition.ask(ask.Decline(applicant, "ann"), event)
     partition.now_ms = partition.event(event).spec.ends_ms()
@@ -205,7 +209,7 @@ def test_ending_an_event_notifies_open_applications_even_if_approval_was_disable
 
 def test_open_applications_are_bounded(monkeypatch):
     monkeypatch.setattr(limits, "APPLICATIONS_MAX", 1)
-    partition, event = by_approval()
+    partition, event = create_event_with_approval()
     applicant = partition.registered(event)
     assert partition.register(event).decision.refusal is Refusal.FULL
     partition.ask(ask.Decline(applicant, "ann"), event)
@@ -220,7 +224,7 @@ def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
 
 
 def _any_command(random, partition, event):
-    registration = random.choice(list(partition.of(event).registrations.values()))
+    registration = random.choice(list(partition.state_of(event).registrations.values()))
     registration_id, seat = registration.id, random.choice(registration.seats).number
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
     return random.choice(
@@ -243,20 +247,20 @@ def _any_command(random, partition, event):
 def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
     random, partition, journal = Random(seed), under_rules(), JournalSums()
-    categories = (
+    ticket_types = (
         *PRICED,
         category("press", needs_approval=True, price_minor=random.choice([0, 900])),
         category("dinner", "dinner", addon_to=(), price_minor=700),
     )
     spec = event_spec(
         pools=(PoolSpec("main", 6), PoolSpec("dinner", 2)),
-        categories=categories,
+        categories=ticket_types,
         needs_approval=random.random() < 0.5,
         waitlist=random.choice([None, Waitlist(4)]),
         payment=random.choice([ONLINE, BOTH]),
     )
     event = partition.create(spec)
-    state = partition.of(event)
+    state = partition.state_of(event)
     for step in range(120):
         partition.later(random.choice([1, 60_000]))
         before, ceilings = dict(state.registrations), {key: pool.ceiling for key, pool in state.pools.items()}
@@ -279,7 +283,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
             if after.status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
                 assert (after.total_minor(), after.hold_deadline_ms, fact.charges) == (0, None, ())
         seated = [order for order in state.registrations.values() if order.status in SEATED]
-        places = [seat.category for order in seated for seat in order.seats if seat.has_place]
+        places = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
         for key, pool in state.pools.items():
             assert pool.taken == sum(key in spec.category(place).pools for place in places)
             assert pool.taken <= max(pool.capacity, ceilings[key])
@@ -287,7 +291,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
 
 
 def test_only_the_organizer_gives_an_approved_person_another_address():
-    partition, event = by_approval()
+    partition, event = create_event_with_approval()
     registration_id = partition.register(event).facts[0].registration.id
     partition.ask(ask.Approve(registration_id), event)
     correction = ask.Transfer(registration_id, "eve", BOX, corrects=True)

@@ -30,7 +30,7 @@ def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, ver
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     partition.ask(ask.Cancel(registration, 1), event)
-    assert max(pool.taken for pool in partition.of(event).pools.values()) == seats_left
+    assert max(pool.taken for pool in partition.state_of(event).pools.values()) == seats_left
 
 
 @pytest.mark.parametrize("version", [10, 11, 12])
@@ -38,6 +38,8 @@ def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, 
     """Only an event that uses the field needs the version."""
     monkeypatch.setitem(NEW_FIELDS, TicketType, {"tax_bp": 12})
     plain, partition = event_spec(), under_rules(version)
-    taxed = replace(plain, categories=tuple(replace(category, tax_bp=700) for category in plain.categories))
+    taxed = replace(
+        plain, categories=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.categories)
+    )
     assert partition.event(partition.create(taxed)).spec == (taxed if version == 12 else plain)
     assert [oldest_rules_for(ask.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]

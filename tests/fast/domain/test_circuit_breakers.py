@@ -27,7 +27,7 @@ from veltrix.domain.circuit_breakers import (
 PAUSE_MS = round(limits.BREAKER_PAUSE_S * 1000)
 
 
-def failing(times: int, now_ms: int = 1_000) -> Target:
+def target_after_failures(times: int, now_ms: int = 1_000) -> Target:
     target = Target("ep_1")
     for _ in range(times):
         target = failed(target, now_ms, "connection refused")
@@ -35,7 +35,7 @@ def failing(times: int, now_ms: int = 1_000) -> Target:
 
 
 def test_only_enough_consecutive_failures_open_the_breaker():
-    almost = failing(limits.BREAKER_FAILURES - 1)
+    almost = target_after_failures(limits.BREAKER_FAILURES - 1)
     assert (almost.state, almost.blocked_until_ms) == (TargetState.CLOSED, 0)
     assert failed(succeeded(almost, 1_000), 1_000, "again").state is TargetState.CLOSED
     opened = failed(almost, 1_000, "connection refused")
@@ -44,7 +44,7 @@ def test_only_enough_consecutive_failures_open_the_breaker():
 
 
 def test_failed_probe_doubles_the_pause_but_in_flight_failures_do_not():
-    opened = failing(limits.BREAKER_FAILURES)
+    opened = target_after_failures(limits.BREAKER_FAILURES)
     late = failed(opened, 1_500, "timed out")
     assert late.blocked_until_ms == opened.blocked_until_ms
     probe = failed(probing(late, 99_000), 20_000, "timed out")
@@ -53,15 +53,17 @@ def test_failed_probe_doubles_the_pause_but_in_flight_failures_do_not():
 
 
 def test_successful_probe_closes_the_breaker_and_abandoned_probe_allows_another():
-    probe = probing(failing(limits.BREAKER_FAILURES), 99_000)
+    probe = probing(target_after_failures(limits.BREAKER_FAILURES), 99_000)
     assert succeeded(probe, 30_000) == Target("ep_1", since_ms=30_000)
     assert unprobed(probe).blocked_until_ms == 0
-    assert unprobed(failing(limits.BREAKER_FAILURES)) == failing(limits.BREAKER_FAILURES)
+    assert unprobed(target_after_failures(limits.BREAKER_FAILURES)) == target_after_failures(
+        limits.BREAKER_FAILURES
+    )
 
 
 def test_failing_target_is_disabled_only_after_its_give_up_time():
     """The mail relay has no give-up time."""
-    opened = failing(limits.BREAKER_FAILURES)
+    opened = target_after_failures(limits.BREAKER_FAILURES)
     later_ms = 1_000 + round(limits.ENDPOINT_GIVE_UP_S * 1000)
     probe = probing(opened, later_ms + 9)
     assert failed(probe, later_ms, "refused", limits.ENDPOINT_GIVE_UP_S).state is TargetState.DISABLED
@@ -71,7 +73,7 @@ def test_failing_target_is_disabled_only_after_its_give_up_time():
 
 def test_mail_relay_is_probed_at_least_once_a_minute():
     """All mail depends on the relay, and one probe a minute is cheap."""
-    relay, now_ms = failing(limits.BREAKER_FAILURES), 1_000
+    relay, now_ms = target_after_failures(limits.BREAKER_FAILURES), 1_000
     for _ in range(20):
         now_ms = relay.blocked_until_ms
         relay = failed(probing(relay, now_ms + 9), now_ms, "refused", pause_max_s=limits.RELAY_PAUSE_MAX_S)

@@ -27,13 +27,13 @@ EVT = entity_id(EVENT, 1_800_000_000_000, 3, "cmd_1")
 CMD = command_id(["one"])
 
 
-def checked_link(signer: Signer, text: str, holder: int) -> str | None:
+def verify_link(signer: Signer, text: str, holder: int) -> str | None:
     """Return the link's registration id, or None if the link is invalid for this holder version."""
     link = signer.read_link(text)
     return link.registration if link is not None and signer.link_holds(link, holder) else None
 
 
-def checked_ticket(signer: Signer, text: str, event: str, holder: int) -> int | None:
+def verify_ticket(signer: Signer, text: str, event: str, holder: int) -> int | None:
     """Return the ticket's number, or None if the code is invalid for this event and holder version."""
     ticket = signer.read_ticket(text)
     return ticket.seat if ticket is not None and signer.ticket_holds(ticket, event, holder) else None
@@ -42,13 +42,13 @@ def checked_ticket(signer: Signer, text: str, event: str, holder: int) -> int | 
 @given(secrets, registrations, holders)
 def test_signed_link_verifies_as_its_registration(secret: bytes, registration: str, holder: int):
     signer = Signer(secret)
-    assert checked_link(signer, signer.link(registration, holder), holder) == registration
+    assert verify_link(signer, signer.link(registration, holder), holder) == registration
 
 
 @given(secrets, events, numbers, holders)
 def test_signed_ticket_code_verifies_as_its_ticket(secret: bytes, event: str, seat: int, holder: int):
     signer = Signer(secret)
-    assert checked_ticket(signer, signer.ticket(event, seat, holder), event, holder) == seat
+    assert verify_ticket(signer, signer.ticket(event, seat, holder), event, holder) == seat
 
 
 @given(secrets, commands, st.integers(0, 4_095), st.integers(0, 2**63 - 1))
@@ -64,8 +64,8 @@ def test_token_is_valid_only_for_its_holder_version(
     registration: str, event: str, seat: int, old: int, new: int
 ):
     link, ticket = SIGNER.link(registration, old), SIGNER.ticket(event, seat, old)
-    assert (checked_link(SIGNER, link, new) is not None) == (old == new)
-    assert (checked_ticket(SIGNER, ticket, event, new) is not None) == (old == new)
+    assert (verify_link(SIGNER, link, new) is not None) == (old == new)
+    assert (verify_ticket(SIGNER, ticket, event, new) is not None) == (old == new)
 
 
 @given(registrations, registrations, events, events, numbers)
@@ -87,8 +87,8 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
 def test_token_signed_with_another_secret_is_invalid(secret: bytes, other_secret: bytes):
     signer, forger = Signer(secret), Signer(other_secret)
     same = secret.ljust(64, b"\0") == other_secret.ljust(64, b"\0")  # HMAC pads a short key with zeros
-    assert (checked_link(signer, forger.link(REG, 1), 1) is not None) == same
-    assert (checked_ticket(signer, forger.ticket(EVT, 1, 1), EVT, 1) is not None) == same
+    assert (verify_link(signer, forger.link(REG, 1), 1) is not None) == same
+    assert (verify_ticket(signer, forger.ticket(EVT, 1, 1), EVT, 1) is not None) == same
     assert (signer.read_receipt(forger.receipt(CMD, 0, 1)) is not None) == same
 
 
@@ -102,8 +102,8 @@ chars = st.characters(exclude_categories=["Cs"]) | st.sampled_from(ALPHABET + "0
 @example(5, "K")
 def test_changing_any_character_invalidates_a_token_unless_only_its_case_differs(position: int, char: str):
     for text, check in (
-        (SIGNER.link(REG, 1), lambda text: checked_link(SIGNER, text, 1) == REG),
-        (SIGNER.ticket(EVT, 7, 1), lambda text: checked_ticket(SIGNER, text, EVT, 1) == 7),
+        (SIGNER.link(REG, 1), lambda text: verify_link(SIGNER, text, 1) == REG),
+        (SIGNER.ticket(EVT, 7, 1), lambda text: verify_ticket(SIGNER, text, EVT, 1) == 7),
         (SIGNER.receipt(CMD, 0, 7), lambda text: SIGNER.read_receipt(text) is not None),
     ):
         index = position % len(text)
@@ -112,7 +112,7 @@ def test_changing_any_character_invalidates_a_token_unless_only_its_case_differs
         assert check(changed) == same, f"{changed!r}"
 
 
-def every_spelling_of(letter: str) -> list[str]:
+def unicode_case_variants(letter: str) -> list[str]:
     """Return the non-ASCII characters that a Unicode case mapping turns into this letter."""
     return [
         chr(code)
@@ -124,7 +124,7 @@ def every_spelling_of(letter: str) -> list[str]:
 def test_non_ascii_case_variants_are_rejected():
     """Unicode's case mappings turn a dotless i into I, and a long s into S."""
     links = [SIGNER.link(entity_id(REGISTRATION, 0, 0, str(n)), 1) for n in range(20)]
-    variants = {letter: every_spelling_of(letter) for letter in "iskISK"}
+    variants = {letter: unicode_case_variants(letter) for letter in "iskISK"}
     assert {"ı", "ſ"} <= {char for spellings in variants.values() for char in spellings}
     tried = 0
     for text in links:
@@ -141,14 +141,14 @@ def test_tokens_are_case_insensitive(registration: str, event: str, seat: int, h
     """People read the codes aloud."""
     link, ticket = SIGNER.link(registration, holder), SIGNER.ticket(event, seat, holder)
     for change in (str.upper, str.lower, str.swapcase):
-        assert checked_link(SIGNER, change(link), holder) == registration
-        assert checked_ticket(SIGNER, change(ticket), event, holder) == seat
+        assert verify_link(SIGNER, change(link), holder) == registration
+        assert verify_ticket(SIGNER, change(ticket), event, holder) == seat
 
 
 @given(registrations, holders)
 def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: str, holder: int):
     link = SIGNER.link(registration, holder)
-    accepted = [char for char in ALPHABET if checked_link(SIGNER, link[:-1] + char, holder)]
+    accepted = [char for char in ALPHABET if verify_link(SIGNER, link[:-1] + char, holder)]
     assert accepted == [link[-1]]
 
 
@@ -161,8 +161,8 @@ def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: s
 @example("T1" + "a" * 23)
 @example("d1" + "a" * 10_000)
 def test_arbitrary_text_is_rejected_without_raising(text: str):
-    assert checked_link(SIGNER, text, 1) is None
-    assert checked_ticket(SIGNER, text, EVT, 1) is None
+    assert verify_link(SIGNER, text, 1) is None
+    assert verify_ticket(SIGNER, text, EVT, 1) is None
     assert SIGNER.read_receipt(text) is None
 
 

@@ -28,7 +28,7 @@ def partition() -> Partition:
     return under_rules()
 
 
-def conference(partition: Partition) -> str:
+def create_conference(partition: Partition) -> str:
     """Create an open conference with a one-person workshop and four check-in lists."""
     spec = event_spec(
         pools=(PoolSpec("main", 10), PoolSpec("rust", 1)),
@@ -39,7 +39,7 @@ def conference(partition: Partition) -> str:
 
 
 def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
-    event = conference(partition)
+    event = create_conference(partition)
     with_workshop = partition.registration(partition.registered(event, "std", addons=((0, "rust"),)))
     without_workshop = partition.registration(partition.registered(event, "std"))
     scans = 0
@@ -66,7 +66,7 @@ def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
 
 def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Partition):
     """The ticket keeps the time of its first check-in."""
-    event = conference(partition)
+    event = create_conference(partition)
     registration = partition.registered(event)
     number = partition.registration(registration).seats[0].number
 
@@ -78,17 +78,17 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
     check_in("b")
     assert check_in("c").decision.refusal is Refusal.ALREADY_CHECKED_IN
     assert kinds(check_in("d", undo=True)) == [FactKind.SEAT_CHECK_IN_UNDONE]
-    seat = partition.registration(registration).seats[0]
-    assert (seat.checked_in_ms, seat.visits) == (NOW_MS, (Visits("bar", 1, NOW_MS + 60_000),))
+    ticket = partition.registration(registration).seats[0]
+    assert (ticket.checked_in_ms, ticket.visits) == (NOW_MS, (Visits("bar", 1, NOW_MS + 60_000),))
     check_in("e", undo=True)
-    seat = partition.registration(registration).seats[0]
-    assert (seat.checked_in_ms, seat.visits) == (None, UNSET)
+    ticket = partition.registration(registration).seats[0]
+    assert (ticket.checked_in_ms, ticket.visits) == (None, UNSET)
     assert check_in("f", undo=True).decision.refusal is Refusal.NOT_CHECKED_IN
 
 
 def test_scan_without_a_list_applies_to_the_whole_event(partition: Partition):
     """Scanners of earlier releases name no list. Their undo reverts every check-in."""
-    event = conference(partition)
+    event = create_conference(partition)
     registration = partition.registered(event)
     scan = ask.CheckIn(partition.registration(registration).seats[0].number, 1, "a", list_key="day-1")
     partition.ask(scan, event)

@@ -30,7 +30,7 @@ from veltrix.ops.draw_verification import verify
 from veltrix.schemas.draw_weaknesses import Weakness, weaknesses_of
 
 BOX = sealed("cmd_" + "0" * 32)
-HALL = {
+EVENT_SETTINGS = {
     "pools": (PoolSpec("main", 4), PoolSpec("side", 1)),
     "categories": (
         category("std"),
@@ -44,7 +44,7 @@ HALL = {
 }
 
 
-def replayed(draw):
+def finish_and_replay(draw):
     """Finish the draw, and return its event's state and all facts."""
     draw.finish()
     state = PartitionState(0, rules_version=limits.NEWEST_RULES)
@@ -56,9 +56,9 @@ def replayed(draw):
     return state.events[draw.event], facts
 
 
-def complaints(draw):
+def audit_violations(draw):
     """Finish the draw and return all violations of the simulator's invariants."""
-    event, facts = replayed(draw)
+    event, facts = finish_and_replay(draw)
     results = protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
     return [
         *check_winners(facts, fixed_lists(facts)[draw.event], event.event.draw, results),
@@ -67,7 +67,7 @@ def complaints(draw):
     ]
 
 
-def aimed(draw, command, registration_id):
+def retarget_command(draw, command, registration_id):
     """Return a copy of a sample command that refers to this registration."""
     event, target = draw.partition.event(draw.event), draw.partition.registration(registration_id)
     values = {
@@ -91,7 +91,7 @@ def aimed(draw, command, registration_id):
 def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
     """The organizer sends each command for entries and for a guest. Add-ons share the tickets' pool."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
-    draw = PartitionDraw(**HALL)
+    draw = PartitionDraw(**EVENT_SETTINGS)
     entries = [
         draw.enter(*["std"] * (1 + index % 2), addons=((0, "dinner"),) * (index > 2)) for index in range(8)
     ]
@@ -101,9 +101,9 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
         step()
     draw.ask(ask.ContinuePromotions())
     for target in guest, *entries[:4]:
-        draw.ask(aimed(draw, BODIES[kind], target), Actor.ORGANIZER)
+        draw.ask(retarget_command(draw, BODIES[kind], target), Actor.ORGANIZER)
     draw.ask(ask.OpenEvent())
-    assert complaints(draw) == []
+    assert audit_violations(draw) == []
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
 )
 @pytest.mark.parametrize(("seconds", "refusal"), [(599, None), (600, Refusal.ENTRY_LOCKED)])
 def test_entry_is_locked_at_the_closing_time_even_before_the_list_is_fixed(change, seconds, refusal):
-    draw = PartitionDraw(**HALL)
+    draw = PartitionDraw(**EVENT_SETTINGS)
     entry = draw.enter("std", "std", person="ann")
     draw.partition.later(seconds)
     assert draw.ask(replace(change, registration=entry), Actor.ORGANIZER).decision.refusal is refusal
@@ -129,7 +129,7 @@ def test_entry_is_locked_at_the_closing_time_even_before_the_list_is_fixed(chang
 @pytest.mark.parametrize("key", ["secret", "early", "late"])
 def test_entry_cannot_be_given_a_ticket_type_that_others_cannot_choose(key):
     """Without competition, the entry would win regardless of its drawn position."""
-    draw = PartitionDraw(**HALL)
+    draw = PartitionDraw(**EVENT_SETTINGS)
     entry = draw.enter()
     for command in ask.Move(entry, 1, key), ask.AddTicket(entry, key):
         assert draw.ask(command, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
@@ -209,7 +209,7 @@ def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
         assert draw.ask(ask.Cancel(entry), Actor.REGISTRANT).decision.refusal is None
     assert {draw.partition.registration(entry).status for entry in entries} == {"entered"}
     latecomer = draw.request()
-    assert complaints(draw) == []
+    assert audit_violations(draw) == []
     assert [draw.partition.registration(entry).entry.outcome for entry in order[6:]] == ["waitlisted"] * 2
     statuses = [draw.partition.registration(entry).status for entry in (*order, latecomer)]
     assert statuses == ["cancelled"] * 6 + ["confirmed"] * 2 + ["waitlisted"]
@@ -243,6 +243,6 @@ def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
     entry = draw.enter()
     draw.close()
     draw.ask(ask.CancelDay("day-1", False), Actor.ORGANIZER)
-    event, facts = replayed(draw)
+    event, facts = finish_and_replay(draw)
     assert event.registrations[entry].status == "cancelled"
     assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []

@@ -11,8 +11,8 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.asking import ENDS_S
 from tests.support.domain.partition import NOW_MS, category, kinds, sealed, with_capacity
+from tests.support.domain.random_commands import ENDS_S
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import commands as ask
@@ -50,11 +50,11 @@ def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased
     )
 
 
-def drawn(facts):
+def drawn_registrations(facts):
     return [fact.registration for fact in facts if fact.reason == DRAWN]
 
 
-def change(draw, /, **changes):
+def change_event(draw, /, **changes):
     event = draw.partition.event(draw.event)
     return draw.ask(ask.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
 
@@ -64,7 +64,7 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     draw = PartitionDraw(3)
     entries = [draw.enter() for _ in range(10)]
-    order, results = published_order(entries), drawn(draw.finish())
+    order, results = published_order(entries), drawn_registrations(draw.finish())
     assert order != entries
     assert [(result.id, result.entry.place) for result in results] == list(
         zip(order, range(1, 11), strict=True)
@@ -86,7 +86,9 @@ def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
         if sizes[entry] <= free:
             free, winners[entry] = free - sizes[entry], place
     facts = draw.finish()
-    assert [result.id for result in drawn(facts) if result.status == "confirmed"] == list(winners)
+    assert [result.id for result in drawn_registrations(facts) if result.status == "confirmed"] == list(
+        winners
+    )
     assert FactKind.REGISTRATION_PROMOTED not in {fact.kind for fact in facts}
     assert draw.partition.event(draw.event).draw.last_seated_place == max(winners.values())
 
@@ -96,7 +98,7 @@ def test_unverified_entry_is_not_drawn_and_blocks_nobody():
     draw = PartitionDraw(one_per_email=True)
     forged, own = draw.request(person="ann"), draw.enter(person="ann")
     assert kinds(draw.partition.register(draw.event, person="ann")) == [FactKind.REGISTRATION_UNVERIFIED]
-    assert [result.id for result in drawn(draw.finish())] == [own]
+    assert [result.id for result in drawn_registrations(draw.finish())] == [own]
     assert draw.partition.registration(forged).status == "unverified"
 
 
@@ -108,7 +110,7 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     assert (draw.verify(first, "box").decision.refusal, draw.verify(first, "box").facts) == (None, [])
     assert draw.verify(second, "box").decision.refusal is Refusal.ALREADY_ENTERED
     draw.ask(ask.Cancel(first), Actor.REGISTRANT)
-    assert draw.partition.of(draw.event).counters.listed_entries == 0
+    assert draw.partition.state_of(draw.event).counters.listed_entries == 0
     assert kinds(draw.verify(draw.request(), "box")) == [FactKind.REGISTRATION_ENTERED]
     assert draw.close().facts[0].event_after.draw.entries == 1
 
@@ -139,7 +141,7 @@ def test_erasure_cancels_entries_but_not_winners_or_ordinary_registrations():
     assert erase(early) == "cancelled"
     assert draw.close().facts[0].event_after.draw.entries == 4
     assert erase(skipped) == "cancelled"
-    assert [result.entry.place for result in drawn(draw.finish())] == [2, 3, 4]
+    assert [result.entry.place for result in drawn_registrations(draw.finish())] == [2, 3, 4]
     assert list(map(erase, (winner, waiting, draw.request()))) == ["confirmed", "cancelled", "waitlisted"]
     assert draw.ask(ask.Cancel(winner)).facts[1].registration.id == last
 
@@ -157,7 +159,7 @@ def test_withdrawing_after_closing_changes_no_place():
     order = published_order([draw.enter() for _ in range(4)])
     draw.close()
     draw.ask(ask.Cancel(order[1]), Actor.REGISTRANT)
-    assert [result.entry.place for result in drawn(draw.finish())] == [1, 3, 4]
+    assert [result.entry.place for result in drawn_registrations(draw.finish())] == [1, 3, 4]
     assert draw.partition.registration(order[1]).entry.listed
 
 
@@ -169,10 +171,10 @@ def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries
     late = draw.request()
     draw.close()
     draw.verify(slow)
-    assert [result.id for result in drawn(draw.finish())] == [*order, late, slow]
+    assert [result.id for result in drawn_registrations(draw.finish())] == [*order, late, slow]
     newcomer = draw.request()
     assert kinds(draw.verify(slowest)) == [FactKind.REGISTRATION_WAITLISTED]
-    ((_, line),) = draw.partition.of(draw.event).waiting.lines()
+    ((_, line),) = draw.partition.state_of(draw.event).waiting.lines()
     assert [registration_id for _, registration_id in line] == [*order[1:], late, slow, newcomer, slowest]
 
 
@@ -221,7 +223,7 @@ def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
     draw = PartitionDraw(access_codes=codes, codes_by_category=by_category)
     leaked, other = (draw.request(access_code=code.hash) for code in codes)
     draw.finish()
-    assert change(draw, access_codes=codes[1:]).decision.refusal is None
+    assert change_event(draw, access_codes=codes[1:]).decision.refusal is None
     assert draw.verify(leaked).decision.refusal is Refusal.ACCESS_CODE_INVALID
     assert draw.verify(other).decision.refusal is None
 
@@ -239,7 +241,7 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
     draw = PartitionDraw(1, **PAID)
     entries = [draw.enter() for _ in range(2)]
     assert not any(draw.partition.registration(entry).account.charges for entry in entries)
-    winner, _ = drawn(draw.finish())
+    winner, _ = drawn_registrations(draw.finish())
     promoted = draw.ask(ask.Cancel(winner.id)).facts[-1].registration
     for held in winner, promoted:
         assert (held.status, held.hold_deadline_ms) == ("held", draw.partition.now_ms + 3 * limits.DAY_MS)
@@ -247,8 +249,8 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
 
 def test_addons_wait_in_the_drawn_order():
     pools = (PoolSpec("main", 9), PoolSpec("side", 1))
-    categories = (category("std"), category("dinner", "side", addon_to=()))
-    draw = PartitionDraw(pools=pools, categories=categories, waitlist=Waitlist(9))
+    ticket_types = (category("std"), category("dinner", "side", addon_to=()))
+    draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(9))
     order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)], seats=9)
     draw.finish()
     promoted = [draw.ask(ask.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
@@ -292,7 +294,7 @@ def test_beacon_signature_is_refused_after_giving_up_on_the_beacon():
     draw.partition.later(600)
     assert kinds(draw.ask(ask.GiveUpBeacon(), Actor.ORGANIZER)) == [FactKind.DRAW_BEACON_GIVEN_UP]
     assert draw.ask(ask.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.INVALID_CHANGE
-    assert [result.id for result in drawn(draw.finish())] == published_order(entries, None)
+    assert [result.id for result in drawn_registrations(draw.finish())] == published_order(entries, None)
 
 
 def test_the_terms_are_fixed_by_the_first_entry():
@@ -300,15 +302,17 @@ def test_the_terms_are_fixed_by_the_first_entry():
     draw = PartitionDraw()
     terms = draw.partition.event(draw.event).spec.draw
     other = draw_spec(beacon=False).draw
-    assert [change(draw, draw=value).decision.refusal for value in (None, other, terms)] == [None] * 3
+    assert [change_event(draw, draw=value).decision.refusal for value in (None, other, terms)] == [None] * 3
     draw.request()
-    assert {change(draw, draw=value).decision.refusal for value in (None, other)} == {Refusal.INVALID_CHANGE}
+    assert {change_event(draw, draw=value).decision.refusal for value in (None, other)} == {
+        Refusal.INVALID_CHANGE
+    }
     earlier, later = (replace(terms, closes_ms=terms.closes_ms + shift_ms) for shift_ms in (-1_000, 1_000))
-    assert change(draw, draw=earlier).decision.refusal is Refusal.INVALID_CHANGE
-    assert change(draw, draw=later).facts[0].reason == "draw,draw.closes_at"
+    assert change_event(draw, draw=earlier).decision.refusal is Refusal.INVALID_CHANGE
+    assert change_event(draw, draw=later).facts[0].reason == "draw,draw.closes_at"
     draw.partition.later(601)
     too_late = replace(terms, closes_ms=terms.closes_ms + 60_000)
-    assert change(draw, draw=too_late).decision.refusal is Refusal.INVALID_CHANGE
+    assert change_event(draw, draw=too_late).decision.refusal is Refusal.INVALID_CHANGE
 
 
 def test_giving_up_is_not_allowed_before_verifiers_accept_it():
@@ -322,14 +326,14 @@ def test_finished_draw_cannot_be_removed_or_postponed():
     draw.finish()
     terms = draw.partition.event(draw.event).spec.draw
     for value in None, replace(terms, closes_ms=terms.closes_ms + limits.DAY_MS):
-        assert change(draw, draw=value).decision.refusal is Refusal.INVALID_CHANGE
+        assert change_event(draw, draw=value).decision.refusal is Refusal.INVALID_CHANGE
 
 
 def test_closing_registration_does_not_stop_the_draw():
     draw = PartitionDraw()
     draw.enter()
     draw.ask(ask.CloseEvent())
-    assert [result.status for result in drawn(draw.finish())] == ["confirmed"]
+    assert [result.status for result in drawn_registrations(draw.finish())] == ["confirmed"]
 
 
 @pytest.mark.parametrize("is_cancelled", [True, False], ids=["cancelled", "over"])
@@ -357,7 +361,7 @@ def test_draw_needs_rules_11():
     assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
 
 
-def play(seed, mode):
+def run_random_draw(seed, mode):
     """Run a draw with random commands in each phase, and return its log."""
     random = Random(seed)
     draw = PartitionDraw(
@@ -390,7 +394,7 @@ def play(seed, mode):
 
     def reconfigure():
         spec = with_capacity(partition.event(draw.event).spec, main=random.randint(2, 12))
-        change(draw, pools=spec.pools, one_per_email=random.random() < 0.5)
+        change_event(draw, pools=spec.pools, one_per_email=random.random() < 0.5)
 
     actions = [
         *[register] * 6,
@@ -412,7 +416,7 @@ def play(seed, mode):
 async def replay(log, *, reloads):
     ledger = MemoryLedger()
     owner = await gateway(ledger)
-    await owner.decide(owner.ask(ask.AdoptRules(limits.NEWEST_RULES)))
+    await owner.decide(owner.envelope(ask.AdoptRules(limits.NEWEST_RULES)))
     for envelope, owner.now_ms in log:
         if reloads:
             owner.state.events.clear()
@@ -425,12 +429,12 @@ async def replay(log, *, reloads):
 async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed, mode, monkeypatch):
     """The invariants must hold too, and arrival numbers must be unique."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
-    log = play(seed, mode)
+    log = run_random_draw(seed, mode)
     kept, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
     assert await rows(reloaded) == await rows(kept)
     facts = await kept.facts(0, 0, 10_000)
     assert [numbered.fact.kind for numbered in facts].count(FactKind.DRAW_FINISHED) == 1
-    assert len(drawn(numbered.fact for numbered in facts)) > 3
+    assert len(drawn_registrations(numbered.fact for numbered in facts)) > 3
     assert [*check_seats(facts), *check_draws(facts, lambda _, signature: signature == SIGNATURE)] == []
     owners = {}
     for registration in filter(None, (numbered.fact.registration for numbered in facts)):

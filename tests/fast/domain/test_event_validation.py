@@ -57,38 +57,42 @@ from veltrix.domain.validation.event import (
 )
 from veltrix.domain.validation.recorded_faults import recorded
 
-SOUND = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
-LONG = "x" * (limits.TEXT_MAX_CHARS + 1)
-POOL = SOUND.pools[0]
-STD = SOUND.categories[0]
+VALID_SPEC = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
+TOO_LONG_TEXT = "x" * (limits.TEXT_MAX_CHARS + 1)
+POOL = VALID_SPEC.pools[0]
+STD = VALID_SPEC.categories[0]
 CHOICE = Question("size", text("Size"), QuestionKind.CHOICE, choices={"xl": text("XL")})
 YEAR_10000_MS = 253_402_300_800_000
 
 
-def of_category(**changes: Any) -> dict[str, Any]:
+def ticket_type_changes(**changes: Any) -> dict[str, Any]:
     """Return spec overrides that change the ticket type."""
     return {"categories": (replace(STD, **changes),)}
 
 
-def of_form(*questions: Question, **changes: Any) -> dict[str, Any]:
+def form_changes(*questions: Question, **changes: Any) -> dict[str, Any]:
     """Return spec overrides that change the registration form."""
-    return {"form": replace(SOUND.form, questions=questions or SOUND.form.questions, **changes)}
+    return {"form": replace(VALID_SPEC.form, questions=questions or VALID_SPEC.form.questions, **changes)}
 
 
-ASKED = Question("a", SOUND.title, QuestionKind.YES_NO)
-DEPENDENT = Question("b", SOUND.title, only_if=Condition("a", ("true",)))
+YES_NO_QUESTION = Question("a", VALID_SPEC.title, QuestionKind.YES_NO)
+DEPENDENT = Question("b", VALID_SPEC.title, only_if=Condition("a", ("true",)))
 
-UNSOUND: list[tuple[dict[str, Any], str, str]] = [
-    (of_form(DEPENDENT, ASKED), "form.questions.b.only_if", "condition_answer"),
+INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
+    (form_changes(DEPENDENT, YES_NO_QUESTION), "form.questions.b.only_if", "condition_answer"),
     (
-        of_form(ASKED, replace(DEPENDENT, scope=QuestionScope.SEAT)),
+        form_changes(YES_NO_QUESTION, replace(DEPENDENT, scope=QuestionScope.SEAT)),
         "form.questions.b.only_if",
         "condition_scope",
     ),
-    (of_form(replace(ASKED, allow_later=True)), "form.questions.a.allow_later", "option_of_kind"),
-    (of_form(replace(ASKED, min_age=8)), "form.questions.a.min_age", "option_of_kind"),
     (
-        of_form(replace(ASKED, kind=QuestionKind.NUMBER, minimum=2, maximum=1)),
+        form_changes(replace(YES_NO_QUESTION, allow_later=True)),
+        "form.questions.a.allow_later",
+        "option_of_kind",
+    ),
+    (form_changes(replace(YES_NO_QUESTION, min_age=8)), "form.questions.a.min_age", "option_of_kind"),
+    (
+        form_changes(replace(YES_NO_QUESTION, kind=QuestionKind.NUMBER, minimum=2, maximum=1)),
         "form.questions.a.maximum",
         "limits_reversed",
     ),
@@ -101,7 +105,7 @@ UNSOUND: list[tuple[dict[str, Any], str, str]] = [
     ({"languages": ("en", "no tag")}, "languages", "is no language tag"),
     ({"title": Text("de", {"en": "Conference"})}, "title.default", "has no text"),
     ({"title": Text("en", {"en": " \t"})}, "title.values.en", "is blank"),
-    ({"title": Text("en", {"en": LONG})}, "title.values.en", "has 201 characters"),
+    ({"title": Text("en", {"en": TOO_LONG_TEXT})}, "title.values.en", "has 201 characters"),
     ({"title": Text("english!", {"english!": "x"})}, "title.values", "is no language tag"),
     ({"title": Text("en", {f"en-{n}": "x" for n in range(31)} | {"en": "x"})}, "title", "has 32 languages"),
     ({"description": Text("en", {"en": ""})}, "description.values.en", "is blank"),
@@ -135,38 +139,46 @@ UNSOUND: list[tuple[dict[str, Any], str, str]] = [
     ({"categories": ()}, "categories", "has 0 entries"),
     ({"categories": tuple(category(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
     ({"categories": (STD, STD)}, "categories", "has a key twice"),
-    (of_category(key="Std"), "categories", "is no key"),
-    (of_category(title=text("")), "categories.std.title.values.en", "is blank"),
-    (of_category(pools=()), "categories.std.pools", "names 0"),
-    (of_category(pools=("main", "main")), "categories.std.pools", "names a pool twice"),
-    (of_category(pools=("side",)), "categories.std.pools", "is no pool of this event"),
-    (of_category(price_minor=-1), "categories.std.price_minor", "is -1"),
-    (of_category(price_minor=10**12 + 1), "categories.std.price_minor", "is 1000000000001"),
-    (of_category(currency="eur"), "categories.std.currency", "is no code"),
-    (of_category(currency="EURO"), "categories.std.currency", "is no code"),
-    (of_category(window=Window(2, 1)), "categories.std.window", "closes before it opens"),
-    (of_form(min_version=0), "form.min_version", "is 0"),
-    (of_form(min_version=3), "form.min_version", "is 3"),
-    (of_form(*(Question(f"q{n}", text("x")) for n in range(51))), "form.questions", "has 51"),
+    (ticket_type_changes(key="Std"), "categories", "is no key"),
+    (ticket_type_changes(title=text("")), "categories.std.title.values.en", "is blank"),
+    (ticket_type_changes(pools=()), "categories.std.pools", "names 0"),
+    (ticket_type_changes(pools=("main", "main")), "categories.std.pools", "names a pool twice"),
+    (ticket_type_changes(pools=("side",)), "categories.std.pools", "is no pool of this event"),
+    (ticket_type_changes(price_minor=-1), "categories.std.price_minor", "is -1"),
+    (ticket_type_changes(price_minor=10**12 + 1), "categories.std.price_minor", "is 1000000000001"),
+    (ticket_type_changes(currency="eur"), "categories.std.currency", "is no code"),
+    (ticket_type_changes(currency="EURO"), "categories.std.currency", "is no code"),
+    (ticket_type_changes(window=Window(2, 1)), "categories.std.window", "closes before it opens"),
+    (form_changes(min_version=0), "form.min_version", "is 0"),
+    (form_changes(min_version=3), "form.min_version", "is 3"),
+    (form_changes(*(Question(f"q{n}", text("x")) for n in range(51))), "form.questions", "has 51"),
     (
-        of_form(Question("photos", text("Photos"), QuestionKind.PERMISSION, required=True)),
+        form_changes(Question("photos", text("Photos"), QuestionKind.PERMISSION, required=True)),
         "form.questions.photos.required",
         "is true",
     ),
-    (of_form(CHOICE, CHOICE), "form.questions", "has a key twice"),
-    (of_form(replace(CHOICE, key="A b")), "form.questions", "is no key"),
-    (of_form(replace(CHOICE, label=text(" "))), "form.questions.size.label.values.en", "is blank"),
-    (of_form(replace(CHOICE, choices={})), "form.questions.size.choices", "do not fit the kind"),
-    (of_form(replace(CHOICE, kind=QuestionKind.TEXT)), "form.questions.size.choices", "do not fit the kind"),
+    (form_changes(CHOICE, CHOICE), "form.questions", "has a key twice"),
+    (form_changes(replace(CHOICE, key="A b")), "form.questions", "is no key"),
+    (form_changes(replace(CHOICE, label=text(" "))), "form.questions.size.label.values.en", "is blank"),
+    (form_changes(replace(CHOICE, choices={})), "form.questions.size.choices", "do not fit the kind"),
     (
-        of_form(replace(CHOICE, choices={str(n): text("x") for n in range(51)})),
+        form_changes(replace(CHOICE, kind=QuestionKind.TEXT)),
+        "form.questions.size.choices",
+        "do not fit the kind",
+    ),
+    (
+        form_changes(replace(CHOICE, choices={str(n): text("x") for n in range(51)})),
         "form.questions.size.choices",
         "has 51",
     ),
-    (of_form(replace(CHOICE, choices={"": text("x")})), "form.questions.size.choices", "is no key"),
-    (of_form(replace(CHOICE, choices={"x" * 65: text("x")})), "form.questions.size.choices", "is no key"),
+    (form_changes(replace(CHOICE, choices={"": text("x")})), "form.questions.size.choices", "is no key"),
     (
-        of_form(replace(CHOICE, choices={"xl": text("")})),
+        form_changes(replace(CHOICE, choices={"x" * 65: text("x")})),
+        "form.questions.size.choices",
+        "is no key",
+    ),
+    (
+        form_changes(replace(CHOICE, choices={"xl": text("")})),
         "form.questions.size.choices.xl.values.en",
         "is blank",
     ),
@@ -183,7 +195,7 @@ UNSOUND: list[tuple[dict[str, Any], str, str]] = [
     ({"holds": Holds(90 * 24 * 3600 + 1)}, "holds.ttl_s", "is 7776001"),
     ({"access_codes": tuple(AccessCode(str(n)) for n in range(1_001))}, "access_codes", "has 1001"),
     ({"access_codes": (AccessCode("c"), AccessCode("c", "again"))}, "access_codes", "has a code twice"),
-    ({"access_codes": (AccessCode("c", LONG),)}, "access_codes.0.label", "has 201 characters"),
+    ({"access_codes": (AccessCode("c", TOO_LONG_TEXT),)}, "access_codes.0.label", "has 201 characters"),
     ({"access_codes": (AccessCode("c", uses=0),)}, "access_codes.0.uses", "is 0"),
     (
         {"access_codes": (AccessCode("b"), AccessCode("c", categories=("vip",)))},
@@ -196,28 +208,28 @@ BATCH = CodeBatch("press", 10, AccessCode("", uses=1))
 TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", 14, 3)
 
 
-def of_payment(**changes: Any) -> dict[str, Any]:
+def bank_transfer_changes(**changes: Any) -> dict[str, Any]:
     """Return spec overrides that enable bank transfers with these settings."""
     return {"payment": PaymentTerms(transfer=replace(TRANSFER, **changes))}
 
 
-DRAW = Draw(SOUND.starts_ms() - 1)
+DRAW = Draw(VALID_SPEC.starts_ms() - 1)
 EARLY = {
     "pools": (POOL, PoolSpec("early", 2)),
     "categories": (category("early", "main", "early"), category("std", after="early")),
 }
-UNSOUND += [
+INVALID_CASES += [
     ({"draw": replace(DRAW, payment_days=0)}, "draw.payment_days", "0"),
-    ({"draw": Draw(SOUND.starts_ms())}, "draw.closes_ms", "draw_after_start"),
+    ({"draw": Draw(VALID_SPEC.starts_ms())}, "draw.closes_ms", "draw_after_start"),
     ({"draw": DRAW, "needs_approval": True}, "draw", "draw_with_approval"),
     ({"draw": DRAW, "invited_only": True}, "draw", "draw_invited_only"),
     ({"draw": DRAW, "series": OfSeries("srs_1")}, "draw", "draw_in_series"),
     ({"draw": DRAW, **EARLY}, "draw", "draw_price_steps"),
-    (of_category(addon_to=()), "categories", "are all add-ons"),
+    (ticket_type_changes(addon_to=()), "categories", "are all add-ons"),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": OfSeries("srs_1")}, "needs_approval", "series"),
     (
-        of_category(needs_approval=True) | {"series": OfSeries("srs_1")},
+        ticket_type_changes(needs_approval=True) | {"series": OfSeries("srs_1")},
         "categories.std.needs_approval",
         "series",
     ),
@@ -231,48 +243,50 @@ UNSOUND += [
         "categories.dinner.card",
         "no_card_addon",
     ),
-    (of_category(card=PassTerms(0, 12, "std")), "categories.std.card.visits", "0"),
-    (of_category(card=PassTerms(10, 61, "std")), "categories.std.card.months", "61"),
-    (of_category(card=PassTerms(10, 12, "A B")), "categories.std.card.ticket", "A B"),
+    (ticket_type_changes(card=PassTerms(0, 12, "std")), "categories.std.card.visits", "0"),
+    (ticket_type_changes(card=PassTerms(10, 61, "std")), "categories.std.card.months", "61"),
+    (ticket_type_changes(card=PassTerms(10, 12, "A B")), "categories.std.card.ticket", "A B"),
     (
         {"categories": (STD, DINNER, replace(DINNER, key="wine", addon_to=("dinner",)))},
         "categories.wine.addon_to",
         "is not a ticket",
     ),
-    (of_category(group="one"), "categories.std.group", "is for add-ons only"),
+    (ticket_type_changes(group="one"), "categories.std.group", "is for add-ons only"),
     (
         {"categories": (STD, replace(DINNER, group="One"))},
         "categories.dinner.group",
         "is not a key",
     ),
-    (of_category(after="std"), "categories.std.after", "is not another ticket"),
-    (of_category(minimum_minor=-1), "categories.std.minimum_minor", "minimum_above_price"),
+    (ticket_type_changes(after="std"), "categories.std.after", "is not another ticket"),
+    (ticket_type_changes(minimum_minor=-1), "categories.std.minimum_minor", "minimum_above_price"),
     (
         {"categories": (STD, replace(DINNER, minimum_minor=0))},
         "categories.dinner.minimum_minor",
         "minimum_of_addon",
     ),
-    (of_category(tax_bp=10_001), "categories.std.tax_bp", "is 10001"),
+    (ticket_type_changes(tax_bp=10_001), "categories.std.tax_bp", "is 10001"),
     (
-        of_category(price_minor=100, tax_parts=(TaxPart(text("food"), 60), TaxPart(text("drinks"), 41))),
+        ticket_type_changes(
+            price_minor=100, tax_parts=(TaxPart(text("food"), 60), TaxPart(text("drinks"), 41))
+        ),
         "categories.std.tax_parts.1.amount_minor",
         "is 41",
     ),
     (
-        of_category(tax_parts=(TaxPart(text("food"), 0, -1),)),
+        ticket_type_changes(tax_parts=(TaxPart(text("food"), 0, -1),)),
         "categories.std.tax_parts.0.rate_bp",
         "is -1",
     ),
-    (of_category(tax_parts=(TaxPart(text("a"), 0),) * 6), "categories.std.tax_parts", "6"),
-    (of_category(worth_minor=-1), "categories.std.worth_minor", "is -1"),
-    (of_category(summary=text(" ")), "categories.std.summary.values.en", "is blank"),
+    (ticket_type_changes(tax_parts=(TaxPart(text("a"), 0),) * 6), "categories.std.tax_parts", "6"),
+    (ticket_type_changes(worth_minor=-1), "categories.std.worth_minor", "is -1"),
+    (ticket_type_changes(summary=text(" ")), "categories.std.summary.values.en", "is blank"),
     (
-        of_form(Question("meal", text("Meal"), asked_with=("std",))),
+        form_changes(Question("meal", text("Meal"), asked_with=("std",))),
         "form.questions.meal.asked_with",
         "is for questions about a seat",
     ),
     (
-        of_form(Question("meal", text("Meal"), scope=QuestionScope.SEAT, asked_with=("vip",))),
+        form_changes(Question("meal", text("Meal"), scope=QuestionScope.SEAT, asked_with=("vip",))),
         "form.questions.meal.asked_with",
         "is not a category",
     ),
@@ -286,7 +300,7 @@ UNSOUND += [
     ({"code_batches": (replace(BATCH, count=0),)}, "code_batches.press.count", "is 0"),
     ({"code_batches": (replace(BATCH, count=20_001),)}, "code_batches.press.count", "is 20001"),
     (
-        {"code_batches": (replace(BATCH, effect=AccessCode("", LONG)),)},
+        {"code_batches": (replace(BATCH, effect=AccessCode("", TOO_LONG_TEXT)),)},
         "code_batches.press.label",
         "is too long",
     ),
@@ -314,19 +328,19 @@ UNSOUND += [
         "payment",
         "needs one currency",
     ),
-    ({"payment": PaymentTerms(), **of_category(price_minor=1)}, "payment", "offers no way to pay"),
-    (of_payment(account_holder=" "), "payment.transfer.account_holder", "is empty"),
-    (of_payment(iban=LONG), "payment.transfer.iban", "is too long"),
-    (of_payment(days=91), "payment.transfer.days", "is 91"),
-    (of_payment(remind_days=14), "payment.transfer.remind_days", "is 14"),
-    (of_payment(ends_days=91), "payment.transfer.ends_days", "transfer_ends_days"),
+    ({"payment": PaymentTerms(), **ticket_type_changes(price_minor=1)}, "payment", "offers no way to pay"),
+    (bank_transfer_changes(account_holder=" "), "payment.transfer.account_holder", "is empty"),
+    (bank_transfer_changes(iban=TOO_LONG_TEXT), "payment.transfer.iban", "is too long"),
+    (bank_transfer_changes(days=91), "payment.transfer.days", "is 91"),
+    (bank_transfer_changes(remind_days=14), "payment.transfer.remind_days", "is 14"),
+    (bank_transfer_changes(ends_days=91), "payment.transfer.ends_days", "transfer_ends_days"),
     ({"payment": PaymentTerms(online=OnlinePayment(4))}, "payment.online.minutes", "payment_minutes"),
-    (of_payment(instructions=text("")), "payment.transfer.instructions.values.en", "is blank"),
+    (bank_transfer_changes(instructions=text("")), "payment.transfer.instructions.values.en", "is blank"),
     ({"refund_steps": (RefundStep(24, 0),)}, "refund_steps", "refund_step"),
 ]
 TALK = ProgrammeItem("09:30", text("Opening"))
 DAY = CheckInList("day-1", text("Day 1"), ("std",))
-UNSOUND += [
+INVALID_CASES += [
     (
         {"check_in_lists": tuple(replace(DAY, key=f"d{n}") for n in range(51))},
         "check_in_lists",
@@ -361,9 +375,9 @@ def with_slots(**changes: Any) -> dict[str, Any]:
     return {"programme": (replace(TALK, slots=replace(SlotRow("day-1", 1, 2, 1, ("std",)), **changes)),)}
 
 
-TIMED, CLOSED = replace(SOUND, **with_slots()), replace(SOUND, **with_slots(closed=(1,)))
+TIMED, CLOSED = replace(VALID_SPEC, **with_slots()), replace(VALID_SPEC, **with_slots(closed=(1,)))
 LONG_ROWS = tuple(with_slots(key=key, count=1001)["programme"][0] for key in "ab")
-UNSOUND += [
+INVALID_CASES += [
     (with_slots(key="A b"), "programme.0.slots.key", "is not a key"),
     (with_slots() | {"check_in_lists": (DAY,)}, "programme.0.slots.key", "slot_key_taken"),
     (with_slots(closed=(3,)), "programme.0.slots.closed", "is 3"),
@@ -373,7 +387,7 @@ UNSOUND += [
     (with_slots(day="x"), "programme.0.slots.day", "not_a_day"),
     (with_slots() | {"draw": DRAW}, "draw", "draw_with_slots"),
     ({"programme": LONG_ROWS}, "programme", "many_slots"),
-    (of_category(valid_days=("x",)), "categories.std.days", "not_a_day"),
+    (ticket_type_changes(valid_days=("x",)), "categories.std.days", "not_a_day"),
     (
         {"categories": (category("std"), category("x", addon_to=(), valid_days=()))},
         "categories.x.days",
@@ -383,10 +397,10 @@ UNSOUND += [
 SEVERAL_POOLS = tuple(PoolSpec(f"p{n}", 1) for n in range(13))
 
 
-FIRST = Day("first", SOUND.starts_local, SOUND.ends_local)
+FIRST = Day("first", VALID_SPEC.starts_local, VALID_SPEC.ends_local)
 SECOND = Day("second", "2027-05-02T10:00", "2027-05-02T18:00")
 MANY_DAYS = tuple(replace(FIRST, key=f"d{n}", cancelled=n > 0) for n in range(limits.EVENT_DAYS_MAX + 1))
-UNSOUND += [
+INVALID_CASES += [
     ({"join_url": "http://meet.example.org"}, "join_url", "no_join_url"),
     ({"days": MANY_DAYS}, "days", f"has {len(MANY_DAYS)} entries"),
     ({"days": (FIRST, replace(FIRST, cancelled=True))}, "days", "day_twice"),
@@ -413,51 +427,56 @@ UNSOUND += [
 ]
 
 
-@pytest.mark.parametrize(("changes", "field", "fault"), UNSOUND, ids=lambda value: str(value)[:60])
+@pytest.mark.parametrize(("changes", "field", "fault"), INVALID_CASES, ids=lambda value: str(value)[:60])
 def test_invalid_spec_reports_exactly_the_expected_fault(changes: dict[str, Any], field: str, fault: str):
-    [actual] = check_spec(replace(SOUND, **changes))
+    [actual] = check_spec(replace(VALID_SPEC, **changes))
     assert actual.field == field
     assert fault in recorded(actual)
 
 
 def test_event_needs_at_least_one_pool_and_ticket_type():
-    faults = check_spec(replace(SOUND, pools=(), categories=()))
+    faults = check_spec(replace(VALID_SPEC, pools=(), categories=()))
     assert [recorded(fault) for fault in faults] == ["pools has 0 entries", "categories has 0 entries"]
 
 
 def test_ticket_type_with_too_many_pools_is_rejected():
     spec = replace(
-        SOUND, pools=SEVERAL_POOLS, categories=(category("std", *(pool.key for pool in SEVERAL_POOLS)),)
+        VALID_SPEC, pools=SEVERAL_POOLS, categories=(category("std", *(pool.key for pool in SEVERAL_POOLS)),)
     )
     assert [recorded(fault) for fault in check_spec(spec)] == ["categories.std.pools names 13"]
 
 
-@pytest.mark.parametrize("spec", [SOUND, SPEC], ids=["small", "full"])
+@pytest.mark.parametrize("spec", [VALID_SPEC, SPEC], ids=["small", "full"])
 def test_minimal_and_full_valid_specs_have_no_faults(spec: EventSpec):
     assert check_spec(spec) == []
     assert check_change(spec, spec, published=True) == []
 
 
 def test_all_faults_are_reported_together():
-    spec = replace(SOUND, slug="", seats_per_registration=0, waitlist=Waitlist(0))
+    spec = replace(VALID_SPEC, slug="", seats_per_registration=0, waitlist=Waitlist(0))
     assert {fault.field for fault in check_spec(spec)} == {"slug", "seats_per_registration", "waitlist.size"}
 
 
-OTHER = Question("diet", text("Diet"))
-CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
+OTHER_QUESTION = Question("diet", text("Diet"))
+FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
     ({"slug": "other"}, False, "slug", "is fixed"),
-    (of_form(version=1), False, "form.version", "must not fall"),
-    (of_form(OTHER), False, "form.version", "must rise when questions change"),
-    ({"pools": (PoolSpec("side", 1),), **of_category(pools=("side",))}, True, "pools", "is missing"),
+    (form_changes(version=1), False, "form.version", "must not fall"),
+    (form_changes(OTHER_QUESTION), False, "form.version", "must rise when questions change"),
+    ({"pools": (PoolSpec("side", 1),), **ticket_type_changes(pools=("side",))}, True, "pools", "is missing"),
     ({"categories": (category("vip"),)}, True, "categories", "is missing"),
     (
-        {"pools": (POOL, PoolSpec("side", 1)), **of_category(pools=("main", "side"))},
+        {"pools": (POOL, PoolSpec("side", 1)), **ticket_type_changes(pools=("main", "side"))},
         True,
         "categories.std.pools",
         "are fixed once published",
     ),
-    (of_category(currency="CHF"), True, "categories.std.currency", "is fixed once published"),
-    (of_category(card=PassTerms(10, 12, "std")), True, "categories.std.card", "is fixed once published"),
+    (ticket_type_changes(currency="CHF"), True, "categories.std.currency", "is fixed once published"),
+    (
+        ticket_type_changes(card=PassTerms(10, 12, "std")),
+        True,
+        "categories.std.card",
+        "is fixed once published",
+    ),
     (
         {"categories": (replace(STD, addon_to=()), category("vip"))},
         True,
@@ -468,21 +487,21 @@ CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
 
 
 @pytest.mark.parametrize(
-    ("changes", "published", "field", "fault"), CHANGES, ids=lambda value: str(value)[:60]
+    ("changes", "published", "field", "fault"), FORBIDDEN_CHANGES, ids=lambda value: str(value)[:60]
 )
 def test_forbidden_change_reports_its_fault(changes: dict[str, Any], published: bool, field: str, fault: str):
     """`published` is true if the change is forbidden only after publication, and allowed in a draft."""
-    faults = check_change(SOUND, replace(SOUND, **changes), published=True)
+    faults = check_change(VALID_SPEC, replace(VALID_SPEC, **changes), published=True)
     assert field in [actual.field for actual in faults]
     assert any(fault in recorded(actual) for actual in faults)
-    in_draft = check_change(SOUND, replace(SOUND, **changes), published=False)
+    in_draft = check_change(VALID_SPEC, replace(VALID_SPEC, **changes), published=False)
     assert (in_draft == []) == published
 
 
 def test_a_change_is_checked_like_a_new_specification():
-    assert [fault.field for fault in check_change(SOUND, replace(SOUND, holds=Holds(1)), published=True)] == [
-        "holds.ttl_s"
-    ]
+    assert [
+        fault.field for fault in check_change(VALID_SPEC, replace(VALID_SPEC, holds=Holds(1)), published=True)
+    ] == ["holds.ttl_s"]
 
 
 @pytest.mark.parametrize(
@@ -490,15 +509,15 @@ def test_a_change_is_checked_like_a_new_specification():
     [
         {"pools": (PoolSpec("main", 0), PoolSpec("side", 5))},
         {"categories": (replace(STD, price_minor=5, window=Window(None, 1)), category("vip"))},
-        of_form(OTHER, version=3),
-        of_form(version=3, min_version=3),
+        form_changes(OTHER_QUESTION, version=3),
+        form_changes(version=3, min_version=3),
         {"title": text("Renamed"), "starts_local": "2027-05-01T11:00"},
         {"waitlist": Waitlist(5), "holds": Holds(60), "one_per_email": True},
     ],
     ids=",".join,
 )
 def test_harmless_changes_are_allowed_after_publication(changes: dict[str, Any]):
-    assert check_change(SOUND, replace(SOUND, **changes), published=True) == []
+    assert check_change(VALID_SPEC, replace(VALID_SPEC, **changes), published=True) == []
 
 
 def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatch):
@@ -509,25 +528,25 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
         return Fault(*parts)
 
     monkeypatch.setattr(validation, "Fault", record_call_site)
-    entered = Event("evt_1", "org_1", replace(SOUND, draw=DRAW), "key", 0, 0)
-    proving = replace(SOUND, draw=replace(DRAW, proves_winners=True))
+    entered = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", 0, 0)
+    proving = replace(VALID_SPEC, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
-        *(lambda changes=row[0]: check_spec(replace(SOUND, **changes)) for row in UNSOUND),
+        *(lambda changes=row[0]: check_spec(replace(VALID_SPEC, **changes)) for row in INVALID_CASES),
         *(
-            lambda changes=row[0]: check_change(SOUND, replace(SOUND, **changes), published=True)
-            for row in CHANGES
+            lambda changes=row[0]: check_change(VALID_SPEC, replace(VALID_SPEC, **changes), published=True)
+            for row in FORBIDDEN_CHANGES
         ),
         *(
-            lambda draw=draw: check_entered_draw(entered, replace(SOUND, draw=draw), DRAW.closes_ms)
+            lambda draw=draw: check_entered_draw(entered, replace(VALID_SPEC, draw=draw), DRAW.closes_ms)
             for draw in (None, replace(DRAW, beacon=False), Draw(0))
         ),
-        lambda: check_entered_draw(entered, replace(SOUND, draw=Draw(1)), 0),
+        lambda: check_entered_draw(entered, replace(VALID_SPEC, draw=Draw(1)), 0),
         lambda: check_entered_draw(
             replace(entered, spec=proving), replace(proving, pools=()), DRAW.closes_ms
         ),
-        lambda: check_change(TIMED, SOUND, published=True),
+        lambda: check_change(TIMED, VALID_SPEC, published=True),
         lambda: check_booked_slots(TIMED, CLOSED, {"day-1/1": 1}),
-        lambda: check_sold_days(replace(SOUND, days=(FIRST,)), SOUND),
+        lambda: check_sold_days(replace(VALID_SPEC, days=(FIRST,)), VALID_SPEC),
     ]
     for check in checks:
         check()
@@ -552,4 +571,4 @@ def test_os_error_is_not_reported_as_an_unknown_time_zone(monkeypatch: pytest.Mo
 
     monkeypatch.setattr(validation, "ZoneInfo", raise_too_many_open_files)
     with pytest.raises(OSError, match="Too many open files"):
-        check_spec(SOUND)
+        check_spec(VALID_SPEC)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import by_contact, by_ticket, conference, of_decision
+from tests.support.domain.conference import by_contact, by_ticket, conference, registration_after
 from tests.support.domain.partition import sealed, under_rules
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
@@ -29,10 +29,10 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     """The link and code are replaced because a stranger may have received them. Rules 7 keep both."""
     partition = under_rules(version)
     event = partition.create(conference())
-    party = of_decision(partition.register(event, "std", "std", guests=(None, "old")))
-    seat = party.seats[1]
+    party = registration_after(partition.register(event, "std", "std", guests=(None, "old")))
+    ticket = party.seats[1]
     change = ask.ChangeAnswers(party.id, "new", sealed("cmd_" + "1" * 32), 1)
-    (fact,) = by_ticket(partition, party, seat, change).facts
+    (fact,) = by_ticket(partition, party, ticket, change).facts
     after = fact.registration.seats[1]
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
@@ -48,23 +48,23 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
     """Under old rules, a known link stays valid. The contact can still cancel what the friend claims."""
     partition = under_rules(version)
     event = partition.create(conference())
-    party = of_decision(partition.register(event, "std", "std"))
-    seat = party.seats[1]
+    party = registration_after(partition.register(event, "std", "std"))
+    ticket = party.seats[1]
     body = ask.Transfer(
         party.id,
         "new",
         sealed("cmd_" + "1" * 32),
         corrects=True,
-        friends=(seat.number,) if friends else UNSET,
+        friends=(ticket.number,) if friends else UNSET,
     )
-    corrected = of_decision(by_contact(partition, party, body))
+    corrected = registration_after(by_contact(partition, party, body))
     assert [1 in ticket.link_holders() for ticket in corrected.seats] == [
         False,
         friends and version < NEWEST_RULES,
     ]
     claim = ask.ChangeAnswers(party.id, "friend", sealed("cmd_" + "2" * 32), 1)
-    claimed = of_decision(by_ticket(partition, corrected, corrected.seats[1], claim))
-    after_cancel = of_decision(by_contact(partition, claimed, ask.Cancel(party.id)))
+    claimed = registration_after(by_ticket(partition, corrected, corrected.seats[1], claim))
+    after_cancel = registration_after(by_contact(partition, claimed, ask.Cancel(party.id)))
     kept = version == VERSION_7 and not friends
     assert [ticket.active for ticket in after_cancel.seats] == ([False, True] if kept else [True, True])
     assert (after_cancel.status == "cancelled") is not kept
@@ -77,16 +77,16 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     """The misdirected mail contained the friends' codes too. Their own links stay valid."""
     partition = under_rules(version)
     event = partition.create(conference())
-    party = of_decision(partition.register(event, "std", "std", guests=(None, "ben")))
+    party = registration_after(partition.register(event, "std", "std", guests=(None, "ben")))
     body = ask.Transfer(party.id, "new", sealed("cmd_" + "1" * 32), corrects=True)
     (fact,) = by_contact(partition, party, body).facts
-    corrected, seat = fact.registration, fact.registration.seats[1]
-    assert (seat.holder, seat.link_holders()[-1], seat.is_transferred) == (holder, 1, False)
+    corrected, ticket = fact.registration, fact.registration.seats[1]
+    assert (ticket.holder, ticket.link_holders()[-1], ticket.is_transferred) == (holder, 1, False)
     notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
     change = ask.ChangeAnswers(party.id, "benjamin", sealed("cmd_" + "2" * 32), 1)
-    changed = of_decision(by_ticket(partition, corrected, seat, change))
+    changed = registration_after(by_ticket(partition, corrected, ticket, change))
     assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
-    transfer = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), seat.number)
+    transfer = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), ticket.number)
     received = by_contact(partition, changed, transfer).facts[-1].registration
     assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

@@ -21,47 +21,47 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
 
-ADA = Invited(50, companions=1)
+ADA_INVITATION = Invited(50, companions=1)
 
 
-def a_dinner(**changes):
+def create_invitation_only_event(**changes):
     partition = under_rules()
     return partition, partition.create(event_spec(invited_only=True, **changes))
 
 
 def test_only_invited_people_and_organizers_register():
     """The public is refused, also where a waitlist has room."""
-    partition, event = a_dinner(waitlist=Waitlist(5))
+    partition, event = create_invitation_only_event(waitlist=Waitlist(5))
     assert partition.register(event).decision.refusal is Refusal.NOT_INVITED
     partition.registered(event, actor=Actor.ORGANIZER)
-    assert partition.registration(partition.registered(event, invitation=ADA)).invitation == 50
+    assert partition.registration(partition.registered(event, invitation=ADA_INVITATION)).invitation == 50
 
 
 def test_too_many_companions_are_refused_without_consuming_the_invitation():
-    partition, event = a_dinner()
-    party_of_three = partition.register(event, "std", "std", "std", invitation=ADA)
+    partition, event = create_invitation_only_event()
+    party_of_three = partition.register(event, "std", "std", "std", invitation=ADA_INVITATION)
     assert party_of_three.decision.refusal is Refusal.PARTY_TOO_LARGE
-    partition.registered(event, "std", "std", invitation=ADA)
+    partition.registered(event, "std", "std", invitation=ADA_INVITATION)
 
 
 @pytest.mark.parametrize("capacity", [10, 1])
 def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
-    partition, event = a_dinner(capacity=capacity, waitlist=Waitlist(5))
+    partition, event = create_invitation_only_event(capacity=capacity, waitlist=Waitlist(5))
     partition.registered(event, invitation=Invited(49))
-    first = partition.registered(event, invitation=ADA)
-    assert partition.register(event, invitation=ADA).decision.refusal is Refusal.INVITATION_USED
+    first = partition.registered(event, invitation=ADA_INVITATION)
+    assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
     partition.ask(Cancel(first), event)
-    partition.registered(event, invitation=ADA)
+    partition.registered(event, invitation=ADA_INVITATION)
     assert partition.register(event, invitation=Invited(49)).decision.refusal is Refusal.INVITATION_USED
 
 
 @pytest.mark.parametrize("seat", [None, 1])
 def test_transferring_tickets_does_not_free_the_invitation(seat):
     """Otherwise one invitation would admit any number of people."""
-    partition, event = a_dinner()
-    first = partition.registered(event, invitation=ADA)
+    partition, event = create_invitation_only_event()
+    first = partition.registered(event, invitation=ADA_INVITATION)
     assert partition.ask(Transfer(first, "bob", sealed("bob"), seat), event).decision.refusal is None
-    assert partition.register(event, invitation=ADA).decision.refusal is Refusal.INVITATION_USED
+    assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
 
 
 @pytest.mark.parametrize(
@@ -73,12 +73,12 @@ def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses)
         "categories": (category("std", price_minor=500),),
         "payment": PaymentTerms(online=OnlinePayment()),
     }
-    partition, event = a_dinner(**paid)
-    first = partition.registered(event, person="ada", invitation=ADA)
+    partition, event = create_invitation_only_event(**paid)
+    first = partition.registered(event, person="ada", invitation=ADA_INVITATION)
     partition.later(3600)
     partition.ask(ExpireHold(first, 1), event, actor=Actor.SYSTEM)
     if registers_again:
-        partition.registered(event, person="ada", invitation=ADA)
+        partition.registered(event, person="ada", invitation=ADA_INVITATION)
     partition.ask(RecordPayment(first, "ada", 500, source=MoneySource.TRANSFER), event)
     assert partition.statuses(event) == statuses
 
@@ -92,4 +92,4 @@ def test_series_cannot_be_invitation_only():
 def test_invitations_need_rules_11():
     """Older rules would admit everybody."""
     assert oldest_rules_for(CreateEvent(event_spec(invited_only=True), "")) == 11
-    assert oldest_rules_for(Register("ada", sealed("ada"), ("std",), 1, invitation=ADA)) == 11
+    assert oldest_rules_for(Register("ada", sealed("ada"), ("std",), 1, invitation=ADA_INVITATION)) == 11

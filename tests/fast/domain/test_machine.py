@@ -12,10 +12,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
 
-from tests.support.domain.asking import CODE_NAMES, CODES, Asker, Intent, any_intent, any_spec, of_kind
-from tests.support.domain.naive import Claim, Happening, Naive
-from tests.support.domain.naive_ticketing import NaiveTicketing, used, waiters
+from tests.support.domain.naive import ModelEvent, ModelRegistration, Naive
+from tests.support.domain.naive_ticketing import NaiveTicketing, use_count, waiters
 from tests.support.domain.partition import under_rules
+from tests.support.domain.random_commands import (
+    CODE_NAMES,
+    CODES,
+    CommandGenerator,
+    Intent,
+    any_intent,
+    any_spec,
+    of_kind,
+)
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
@@ -32,13 +40,13 @@ from veltrix.domain.waitlist import addon_key
 NEWLY_SEATED = (FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_HELD)
 
 
-def remark(text: str) -> None:
+def note_step(text: str) -> None:
     """Add a note to Hypothesis' failure report, if Hypothesis is running the test."""
     if currently_in_test_context():
         note(text)
 
 
-class Evenings(RuleBasedStateMachine):
+class RulesMachine(RuleBasedStateMachine):
     """State machine that sends each command to both the rules and the model, for two events."""
 
     promotions_max: ClassVar[int] = limits.PROMOTIONS_PER_DECISION
@@ -51,7 +59,7 @@ class Evenings(RuleBasedStateMachine):
         """Version that limits which features the generated events and commands use."""
         self.model = (Naive if self.rules_version < TICKETING else NaiveTicketing)(self.promotions_max)
         self.model.sells_after_the_end = self.rules_version < 13
-        self.asker = Asker(self.partition, [])
+        self.asker = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()
 
@@ -60,24 +68,24 @@ class Evenings(RuleBasedStateMachine):
         """Create and open two random events."""
         for slug in ("first", "second"):
             spec = any_spec(random, slug, self.model_version)
-            remark(f"{spec}")
+            note_step(f"{spec}")
             judgement = self.decide(self.partition.envelope(CreateEvent(spec, "key_hash")))
             assert judgement.decision.outcome is Outcome.ACCEPTED, judgement.decision.detail
             self.asker.events.append(judgement.decision.event)
             self.decide(self.partition.envelope(OpenEvent(), judgement.decision.event))
 
     @rule(random=st.randoms(use_true_random=True))
-    def rush(self, random: Random) -> None:
+    def register_several(self, random: Random) -> None:
         for _ in range(random.randint(1, 5)):
             self.act(of_kind("register", random, self.model_version))
 
     @rule(random=st.randoms(use_true_random=True))
-    def go_on(self, random: Random) -> None:
+    def run_any_command(self, random: Random) -> None:
         self.act(any_intent(random, self.model_version))
 
     def act(self, intent: Intent) -> None:
         """Turn a generated intent into a command and decide it, if the model supports it."""
-        remark(f"{intent}")
+        note_step(f"{intent}")
         envelope = self.asker.envelope(intent)
         if envelope is not None and self._is_modelled(envelope):
             self.decide(envelope)
@@ -113,7 +121,7 @@ class Evenings(RuleBasedStateMachine):
                 subject_id = fact.registration.id
         expected = self.model.decide(envelope, offset, self.partition.now_ms, subject_id)
         assert (decision.outcome, decision.refusal) == (expected.outcome, expected.refusal)
-        assert [said(fact) for fact in judgement.facts] == [
+        assert [summarize_fact(fact) for fact in judgement.facts] == [
             (expected_fact.kind, expected_fact.subject, expected_fact.skipped)
             for expected_fact in expected.facts
         ]
@@ -127,7 +135,7 @@ class Evenings(RuleBasedStateMachine):
         self.decided.add(envelope.id)
         if envelope.event in self.model.events and is_first_decision:
             is_own_event = self.model.events[envelope.event].organizer == envelope.organizer
-            assert judgement.more == (is_own_event and self.model.owed)
+            assert judgement.more == (is_own_event and self.model.promotions_pending)
         self._check_fairness(judgement)
         self._check_snapshots(judgement)
         return judgement
@@ -142,14 +150,14 @@ class Evenings(RuleBasedStateMachine):
             event = self.model.events[fact.event]
             claim = event.find(seated.id)
             assert claim is not None
-            place = next((place for place in claim.places if place.number == fact.seat), None)
-            arrival = claim.arrival if place is None else place.asked
-            needs = event.draws(
+            place = next((place for place in claim.items if place.number == fact.seat), None)
+            arrival = claim.arrival if place is None else place.requested_offset
+            needs = event.pool_demand(
                 [ticket.category for ticket in claim.tickets()] if place is None else [place.category]
             )
             for other in waiters(event):
                 if other.arrival < arrival:
-                    assert other.needs - needs, f"{claim.id} passed {other.claim.id}"
+                    assert other.needs - needs, f"{claim.id} passed {other.registration.id}"
 
     def _check_snapshots(self, judgement: Judgement) -> None:
         """Assert that applying only the facts to a replica reproduces the state."""
@@ -160,7 +168,9 @@ class Evenings(RuleBasedStateMachine):
             if fact.registration is not None and fact.kind is not FactKind.REGISTRATION_REFUSED:
                 assert self._replica(fact.event).registrations[fact.registration.id] == fact.registration
         for event_id in self.partition.state.events:
-            assert contents(self.partition.of(event_id)) == contents(self._replica(event_id))
+            assert summarize_state(self.partition.state_of(event_id)) == summarize_state(
+                self._replica(event_id)
+            )
 
     def _replica(self, event: str) -> EventState:
         state = self.replica.events[event]
@@ -168,18 +178,18 @@ class Evenings(RuleBasedStateMachine):
         return state
 
     @invariant()
-    def everything_is_accounted_for(self) -> None:
+    def state_matches_model(self) -> None:
         """Assert that the state's counters match the model's recount."""
         for event, model_event in self.model.events.items():
-            state = self.partition.of(event)
+            state = self.partition.state_of(event)
             assert (state.event.status, state.event.version) == (model_event.status, model_event.version)
             check_seats(state, model_event)
             check_registrations(state, model_event)
-            check_line(state, model_event)
+            check_waitlist(state, model_event)
             check_people_and_codes(state, model_event)
 
 
-def check_seats(state: EventState, model_event: Happening) -> None:
+def check_seats(state: EventState, model_event: ModelEvent) -> None:
     """Assert that each pool's taken and free seats match the model and respect its ceiling."""
     for key, pool in state.pools.items():
         taken = model_event.taken(key)
@@ -188,20 +198,24 @@ def check_seats(state: EventState, model_event: Happening) -> None:
         assert pool.taken <= pool.ceiling == max(pool.capacity, taken)
 
 
-def check_registrations(state: EventState, model_event: Happening) -> None:
-    assert set(state.registrations) == {claim.id for claim in model_event.claims}
-    for claim in model_event.claims:
+def check_registrations(state: EventState, model_event: ModelEvent) -> None:
+    assert set(state.registrations) == {claim.id for claim in model_event.registrations}
+    for claim in model_event.registrations:
         registration = state.registrations[claim.id]
         assert registration is not None
-        assert shape(registration) == model_shape(claim)
+        assert summarize_registration(registration) == summarize_claim(claim)
 
 
-def check_line(state: EventState, model_event: Happening) -> None:
+def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
     """Assert that the waitlist matches the model, both live and when rebuilt from registrations."""
     expected: dict[Any, list[tuple[int, str]]] = {}
     for waiter in waiters(model_event):
         need = tuple(sorted(waiter.needs.items()))
-        key = waiter.claim.id if waiter.place is None else addon_key(waiter.claim.id, waiter.place.number)
+        key = (
+            waiter.registration.id
+            if waiter.addon is None
+            else addon_key(waiter.registration.id, waiter.addon.number)
+        )
         expected.setdefault(need, []).append((waiter.arrival, key))
         assert key in state.waiting
         assert state.waiting.waits_for(need)
@@ -222,24 +236,24 @@ def check_line(state: EventState, model_event: Happening) -> None:
         assert len(line) == sum(len(places) for places in expected.values())
 
 
-def check_people_and_codes(state: EventState, model_event: Happening) -> None:
+def check_people_and_codes(state: EventState, model_event: ModelEvent) -> None:
     """Assert that the counters behind per-person and access code limits match the model."""
     for person, counts in state.people.items():
         claims = model_event.of_person(person)
         assert counts.registrations == len(claims)
         assert counts.seats == sum(len(claim.tickets()) for claim in claims)
     for name in (*CODE_NAMES, *(code.hash for code in CODES)):
-        assert times_used(state.code_uses, name) == used(model_event, name)
+        assert times_used(state.code_uses, name) == use_count(model_event, name)
 
 
-def said(fact: Fact) -> tuple[FactKind, str, tuple[tuple[str, str, int, int], ...]]:
+def summarize_fact(fact: Fact) -> tuple[FactKind, str, tuple[tuple[str, str, int, int], ...]]:
     """Return a fact in the model's format."""
     subject = fact.registration.id if fact.registration is not None else fact.event
     skipped = tuple((party.registration, party.pool, party.needs, party.free) for party in fact.skipped)
     return fact.kind, subject, skipped
 
 
-def contents(state: EventState) -> tuple[object, ...]:
+def summarize_state(state: EventState) -> tuple[object, ...]:
     """Return an event's state as a comparable tuple."""
     lines = {need: list(line) for need, line in state.waiting.lines()}
     return (
@@ -252,7 +266,7 @@ def contents(state: EventState) -> tuple[object, ...]:
     )
 
 
-def shape(registration: Registration) -> tuple[object, ...]:
+def summarize_registration(registration: Registration) -> tuple[object, ...]:
     """Return the fields of a registration that the model tracks."""
     payment = registration.payment
     return (
@@ -268,20 +282,32 @@ def shape(registration: Registration) -> tuple[object, ...]:
         None if payment is UNSET else (payment.method, payment.paid_minor),
         [
             (
-                *(seat.number, seat.category, seat.price_minor, seat.active, seat.holder, seat.checked_in_ms),
-                None if seat.box is None else seat.box.key_id,
-                seat.person or None,
-                seat.passed_on is True,
-                (seat.code or None)
-                if seat.addon is UNSET
-                else (seat.addon.ticket, seat.addon.arrival, seat.addon.status, seat.addon.until_ms or None),
+                *(
+                    ticket.number,
+                    ticket.category,
+                    ticket.price_minor,
+                    ticket.active,
+                    ticket.holder,
+                    ticket.checked_in_ms,
+                ),
+                None if ticket.box is None else ticket.box.key_id,
+                ticket.person or None,
+                ticket.passed_on is True,
+                (ticket.code or None)
+                if ticket.addon is UNSET
+                else (
+                    ticket.addon.ticket,
+                    ticket.addon.arrival,
+                    ticket.addon.status,
+                    ticket.addon.until_ms or None,
+                ),
             )
-            for seat in registration.seats
+            for ticket in registration.seats
         ],
     )
 
 
-def model_shape(claim: Claim) -> tuple[object, ...]:
+def summarize_claim(claim: ModelRegistration) -> tuple[object, ...]:
     """Return the model's registration in the format of `summarize_registration`."""
     return (
         claim.arrival,
@@ -296,24 +322,26 @@ def model_shape(claim: Claim) -> tuple[object, ...]:
         None if claim.method is None else (claim.method, claim.paid),
         [
             (
-                *(place.number, place.category, place.price, place.active, place.holder, place.in_ms),
+                *(place.number, place.category, place.price, place.active, place.holder, place.checked_in_ms),
                 place.key_id,
                 place.person,
-                place.gone,
-                place.code if place.ticket is None else (place.ticket, place.asked, place.addon, place.until),
+                place.transferred,
+                place.code
+                if place.ticket is None
+                else (place.ticket, place.requested_offset, place.addon, place.held_until_ms),
             )
-            for place in claim.places
+            for place in claim.items
         ],
     )
 
 
-class BusyEvenings(Evenings):
+class FewPromotionsMachine(RulesMachine):
     """Variant with only two waitlist promotions per decision, so that most need a follow-up command."""
 
     promotions_max = 2
 
 
-class EveningsBefore(Evenings):
+class OldRulesMachine(RulesMachine):
     """Variant that runs under rules version 3."""
 
     rules_version = 3
@@ -323,19 +351,19 @@ class EveningsBefore(Evenings):
 without_explaining = settings(phases=[phase for phase in Phase if phase is not Phase.explain])
 
 
-class TestEvenings(Evenings.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
+class TestRulesMachine(RulesMachine.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
     settings = without_explaining
 
 
-class TestBusyEvenings(BusyEvenings.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
+class TestFewPromotionsMachine(FewPromotionsMachine.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
     settings = without_explaining
 
     @pytest.fixture(autouse=True)
     def _few_promotions(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", BusyEvenings.promotions_max)
+        monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", FewPromotionsMachine.promotions_max)
 
 
-class TestEveningsBefore(EveningsBefore.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
+class TestOldRulesMachine(OldRulesMachine.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
     settings = settings(without_explaining, max_examples=20)
 
 
@@ -348,10 +376,10 @@ def test_rules_match_the_model_on_long_random_walks(
     """Long walks reach states that Hypothesis' short sequences do not."""
     for module in (limits, legacy_limits):
         monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", promotions_max)
-    monkeypatch.setattr(Evenings, "rules_version", rules_version)
+    monkeypatch.setattr(RulesMachine, "rules_version", rules_version)
     random = Random(seed)
-    machine = Evenings() if promotions_max > 2 else BusyEvenings()
+    machine = RulesMachine() if promotions_max > 2 else FewPromotionsMachine()
     machine.publish(random)
     for _ in range(120):
         machine.act(any_intent(random, machine.model_version))
-        machine.everything_is_accounted_for()
+        machine.state_matches_model()

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.conference import by_contact, registration_after
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -21,7 +21,7 @@ from veltrix.domain.passes import has_visit, pass_ids, valid_until_ms, visits_le
 from veltrix.domain.statement import if_withdrawn, statement_of
 
 DAY_S = 24 * 3600
-SALE = event_spec(
+PASS_SALE = event_spec(
     100,
     slug="card",
     seats_per_registration=2,
@@ -30,7 +30,7 @@ SALE = event_spec(
     payment=PaymentTerms(at_door=True),
     returning=False,
 )
-DATE = event_spec(
+OCCURRENCE = event_spec(
     2,
     categories=(category("std", price_minor=1_200),),
     payment=PaymentTerms(at_door=True),
@@ -47,15 +47,17 @@ def partition():
 @pytest.fixture
 def card(partition):
     """A paid pass for ten visits that costs 90 euros."""
-    return paid(partition, of_decision(partition.register(partition.create(SALE), "card")))
+    return record_payment(
+        partition, registration_after(partition.register(partition.create(PASS_SALE), "card"))
+    )
 
 
-def paid(partition, registration, amount_minor=9_000):
+def record_payment(partition, registration, amount_minor=9_000):
     body = ask.RecordPayment(registration.id, registration.person, amount_minor, "b1", MoneySource.BY_HAND)
-    return of_decision(partition.ask(body, registration.event, actor=Actor.SYSTEM))
+    return registration_after(partition.ask(body, registration.event, actor=Actor.SYSTEM))
 
 
-def use(partition, card, *visits, starts_ms=0):
+def use_visits(partition, card, *visits, starts_ms=0):
     """Use the pass for each visit, and return the last judgement."""
     judged = [
         partition.ask(ask.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
@@ -64,99 +66,99 @@ def use(partition, card, *visits, starts_ms=0):
     return judged[-1]
 
 
-def back(partition, card, visit):
+def return_visit(partition, card, visit):
     return partition.ask(ask.ReturnVisit(card.id, visit), card.event, actor=Actor.SYSTEM)
 
 
-def now(partition, card):
+def reload_pass(partition, card):
     return partition.state.events[card.event].registrations[card.id]
 
 
 def test_pass_allows_only_its_number_of_visits(partition: Partition, card):
     """A repeated visit id counts once, and a returned visit can be used again."""
     visits = [f"v{number}" for number in range(10)]
-    use(partition, card, *visits, "v3")
-    assert visits_left(SALE, now(partition, card)) == 0
-    assert use(partition, card, "v10").decision.refusal is Refusal.CARD_USED_UP
-    back(partition, card, "v0")
-    assert back(partition, card, "v0").facts == []
-    assert use(partition, card, "v10").decision.refusal is None
-    assert visits_left(SALE, now(partition, card)) == 0
+    use_visits(partition, card, *visits, "v3")
+    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 0
+    assert use_visits(partition, card, "v10").decision.refusal is Refusal.CARD_USED_UP
+    return_visit(partition, card, "v0")
+    assert return_visit(partition, card, "v0").facts == []
+    assert use_visits(partition, card, "v10").decision.refusal is None
+    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 0
 
 
 def test_using_a_visit_sends_no_mail(partition: Partition, card):
     """The registration for the occurrence has its own mail."""
-    (fact,) = use(partition, card, "v").facts
+    (fact,) = use_visits(partition, card, "v").facts
     assert addressees(fact) == []
 
 
 def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: Partition, card):
-    until_ms = valid_until_ms(SALE, card)
+    until_ms = valid_until_ms(PASS_SALE, card)
     assert datetime.fromtimestamp(until_ms / 1000, UTC).isoformat() == "2028-01-15T23:00:00+00:00"
-    assert use(partition, card, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
-    assert use(partition, card, "v2", starts_ms=until_ms - 1).decision.refusal is None
+    assert use_visits(partition, card, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, card, "v2", starts_ms=until_ms - 1).decision.refusal is None
 
 
 def test_held_pass_cannot_be_used(partition: Partition):
     spec = replace(
-        SALE, payment=None, holds=None, categories=(category("card", card=PassTerms(3, 1, "std")),)
+        PASS_SALE, payment=None, holds=None, categories=(category("card", card=PassTerms(3, 1, "std")),)
     )
-    held = of_decision(partition.register(partition.create(spec), "card", booking="bok_1"))
+    held = registration_after(partition.register(partition.create(spec), "card", booking="bok_1"))
     assert held.status is RegistrationStatus.HELD
-    assert use(partition, held, "v1").decision.refusal is Refusal.NOT_CONFIRMED
+    assert use_visits(partition, held, "v1").decision.refusal is Refusal.NOT_CONFIRMED
 
 
 def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partition):
-    card = of_decision(partition.register(partition.create(SALE), "card"))
+    card = registration_after(partition.register(partition.create(PASS_SALE), "card"))
     assert card.status is RegistrationStatus.CONFIRMED
-    assert use(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
-    assert use(partition, paid(partition, card), "v2").decision.refusal is None
+    assert use_visits(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, record_payment(partition, card), "v2").decision.refusal is None
 
 
 def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, card):
     correction = ask.CorrectPass(card.id, 2, 1_900_000_000_000)
     assert by_contact(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     partition.ask(correction, card.event)
-    assert visits_left(SALE, now(partition, card)) == 12
-    assert valid_until_ms(SALE, now(partition, card)) == 1_900_000_000_000
+    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 12
+    assert valid_until_ms(PASS_SALE, reload_pass(partition, card)) == 1_900_000_000_000
     partition.ask(ask.CorrectPass(card.id, -10), card.event)
-    assert use(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
 
 
 def test_withdrawal_refunds_unused_visits(partition: Partition, card):
     """Three of ten visits cost 27 of 90 euros. A visit that is returned later is refunded too."""
-    use(partition, card, "v1", "v2", "v3")
+    use_visits(partition, card, "v1", "v2", "v3")
     judged = by_contact(partition, card, ask.Withdraw(card.id))
-    after = of_decision(judged)
+    after = registration_after(judged)
     assert (after.status, after.total_minor()) == (RegistrationStatus.CANCELLED, 2_700)
     assert after.payment_state() is PaymentState.REFUND_OWED
     assert judged.facts[0].reason == WITHDRAWN
     assert [addressee.kind for addressee in addressees(judged.facts[0])] == [NoticeKind.WITHDRAWN]
-    assert use(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
-    assert of_decision(back(partition, card, "v3")).total_minor() == 1_800
+    assert use_visits(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
+    assert registration_after(return_visit(partition, card, "v3")).total_minor() == 1_800
     assert by_contact(partition, card, ask.Withdraw(card.id)).decision.refusal is None
 
 
 def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, card):
-    use(partition, card, "v1")
-    use(partition, card, "v2", starts_ms=partition.now_ms + 1)
-    after = of_decision(by_contact(partition, card, ask.Withdraw(card.id)))
+    use_visits(partition, card, "v1")
+    use_visits(partition, card, "v2", starts_ms=partition.now_ms + 1)
+    after = registration_after(by_contact(partition, card, ask.Withdraw(card.id)))
     assert (after.total_minor(), [visit.id for visit in after.card.uses]) == (900, ["v1"])
 
 
 def test_people_can_withdraw_for_fourteen_days(partition: Partition, card):
     """The last day counts in full. A period that ends at a weekend extends to the next working day."""
-    ends_ms = withdrawal_ends_ms(SALE, card)  # bought on Friday, 15 January 2027
+    ends_ms = withdrawal_ends_ms(PASS_SALE, card)  # bought on Friday, 15 January 2027
     assert datetime.fromtimestamp(ends_ms / 1000, UTC).isoformat() == "2027-01-29T23:00:00+00:00"
     saturday = replace(card, decided_ms=card.decided_ms + limits.DAY_MS)
-    assert withdrawal_ends_ms(SALE, saturday) == ends_ms + 3 * limits.DAY_MS
+    assert withdrawal_ends_ms(PASS_SALE, saturday) == ends_ms + 3 * limits.DAY_MS
     partition.now_ms = ends_ms
     refusal = by_contact(partition, card, ask.Withdraw(card.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
 def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
-    registration = of_decision(partition.register(partition.create(DATE)))
+    registration = registration_after(partition.register(partition.create(OCCURRENCE)))
     assert (
         by_contact(partition, registration, ask.Withdraw(registration.id)).decision.refusal
         is Refusal.ORGANIZER_MUST_CHANGE
@@ -164,15 +166,16 @@ def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
 
 
 def test_holder_cannot_cancel_a_pass_even_if_the_event_allows_returns(partition: Partition):
-    event = partition.create(replace(SALE, returning=True))
-    card = paid(partition, of_decision(partition.register(event, "card")))
+    event = partition.create(replace(PASS_SALE, returning=True))
+    card = record_payment(partition, registration_after(partition.register(event, "card")))
     assert by_contact(partition, card, ask.Cancel(card.id)).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
 def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Partition):
-    event = partition.create(DATE)
+    event = partition.create(OCCURRENCE)
     orders = [
-        of_decision(partition.register(event, visit=PassVisit(f"v{number}", "reg_1"))) for number in "12"
+        registration_after(partition.register(event, visit=PassVisit(f"v{number}", "reg_1")))
+        for number in "12"
     ]
     assert {order.status for order in orders} == {RegistrationStatus.CONFIRMED}
     assert {order.total_minor() for order in orders} == {0}
@@ -182,20 +185,21 @@ def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Parti
 
 
 def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: Partition):
-    spec = replace(DATE, refund_steps=(RefundStep(24, 100),))
+    spec = replace(OCCURRENCE, refund_steps=(RefundStep(24, 100),))
     event = partition.create(spec)
     early, late = [
-        of_decision(partition.register(event, visit=PassVisit(f"v{number}", "reg_1"))) for number in "12"
+        registration_after(partition.register(event, visit=PassVisit(f"v{number}", "reg_1")))
+        for number in "12"
     ]
     assert has_visit(early)
-    assert not has_visit(of_decision(by_contact(partition, early, ask.Cancel(early.id))))
+    assert not has_visit(registration_after(by_contact(partition, early, ask.Cancel(early.id))))
     partition.now_ms = spec.starts_ms() - 3_600_000
-    assert has_visit(of_decision(by_contact(partition, late, ask.Cancel(late.id))))
+    assert has_visit(registration_after(by_contact(partition, late, ask.Cancel(late.id))))
 
 
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
-    event = partition.create(DATE)
-    registration = of_decision(partition.register(event, visit=PassVisit("v", "reg_1")))
+    event = partition.create(OCCURRENCE)
+    registration = registration_after(partition.register(event, visit=PassVisit("v", "reg_1")))
     box = replace(registration.box, key_id="key_2")
     judged = by_contact(
         partition, registration, ask.Transfer(registration.id, "bo", box, registration.seats[0].number)
@@ -215,18 +219,18 @@ def transfer_pass(partition, registration):
 
 def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
     """Validity and the withdrawal period count from the purchase, also after a second transfer."""
-    use(partition, card, "v1", "v2")
+    use_visits(partition, card, "v1", "v2")
     partition.ask(ask.CorrectPass(card.id, -1), card.event)
     partition.later(100 * DAY_S)
     previous, second = transfer_pass(partition, card)
     _, third = transfer_pass(partition, second)
-    assert (previous.card.uses, visits_left(SALE, third)) == ((), 7)
-    assert valid_until_ms(SALE, third) == valid_until_ms(SALE, card)
+    assert (previous.card.uses, visits_left(PASS_SALE, third)) == ((), 7)
+    assert valid_until_ms(PASS_SALE, third) == valid_until_ms(PASS_SALE, card)
     assert pass_ids(third) == (third.id, second.id, card.id)
     partition.ask(ask.CorrectPass(third.id, 0), card.event)
     refusal = by_contact(partition, third, ask.Withdraw(third.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
-    assert visits_left(SALE, of_decision(back(partition, third, "v1"))) == 9
+    assert visits_left(PASS_SALE, registration_after(return_visit(partition, third, "v1"))) == 9
 
 
 @pytest.mark.parametrize(
@@ -234,19 +238,25 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, c
 )
 def test_splitting_two_passes_preserves_the_total_visits(partition: Partition, used, correction, left):
     """Used visits and corrections are charged first to the pass that is kept."""
-    both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
+    both = record_payment(
+        partition, registration_after(partition.register(partition.create(PASS_SALE), "card", "card")), 18_000
+    )
     partition.ask(ask.CorrectPass(both.id, correction), both.event)
-    use(partition, both, *(f"v{number}" for number in range(used)))
-    assert visits_left(SALE, now(partition, both)) == sum(left)
-    assert [visits_left(SALE, half) for half in transfer_pass(partition, both)] == left
+    use_visits(partition, both, *(f"v{number}" for number in range(used)))
+    assert visits_left(PASS_SALE, reload_pass(partition, both)) == sum(left)
+    assert [visits_left(PASS_SALE, half) for half in transfer_pass(partition, both)] == left
 
 
 def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
     """Three of ten visits are charged, not three of twenty. The preview says the same."""
-    both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
-    use(partition, both, "v1", "v2", "v3")
+    both = record_payment(
+        partition, registration_after(partition.register(partition.create(PASS_SALE), "card", "card")), 18_000
+    )
+    use_visits(partition, both, "v1", "v2", "v3")
     remaining, _ = transfer_pass(partition, both)
     event = partition.event(both.event)
     preview = statement_of(event, if_withdrawn(event, remaining, partition.now_ms, ()))
-    statement = statement_of(event, of_decision(by_contact(partition, remaining, ask.Withdraw(both.id))))
+    statement = statement_of(
+        event, registration_after(by_contact(partition, remaining, ask.Withdraw(both.id)))
+    )
     assert (statement.fee_minor, statement.owed_minor, preview) == (2_700, 6_300, statement)

@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.asking import ENDS_S
 from tests.support.domain.partition import (
     Partition,
     category,
@@ -24,6 +23,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.domain.random_commands import ENDS_S
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource
@@ -76,7 +76,7 @@ SPEC = event_spec(
 )
 
 
-def outcome_of_status(partition: Partition, event: str, reasons: Reasons) -> None:
+def set_event_status(partition: Partition, event: str, reasons: Reasons) -> None:
     """Cancel or end the event if the reasons require it."""
     if R.EVENT_CANCELLED in reasons:
         partition.ask(ask.CancelEvent(), event)
@@ -85,12 +85,12 @@ def outcome_of_status(partition: Partition, event: str, reasons: Reasons) -> Non
         partition.ask(ask.EndEvent(), event)
 
 
-def organizer_of(reasons: Reasons) -> dict[str, Any]:
+def sender_for(reasons: Reasons) -> dict[str, Any]:
     """Return envelope overrides that send as another organizer if the event must be unknown."""
     return {"organizer": "org_2"} if R.UNKNOWN_EVENT in reasons else {}
 
 
-def create(reasons: Reasons) -> Judgement:
+def create_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     if R.SLUG_TAKEN in reasons:
         partition.create(event_spec())
@@ -98,29 +98,29 @@ def create(reasons: Reasons) -> Judgement:
     return partition.ask(ask.CreateEvent(spec, "key_hash"))
 
 
-def change(reasons: Reasons) -> Judgement:
+def change_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC)
-    outcome_of_status(partition, event, reasons)
+    set_event_status(partition, event, reasons)
     spec = replace(SPEC, slug="other") if R.INVALID_CHANGE in reasons else replace(SPEC, one_per_email=True)
     version = partition.event(event).version - (R.VERSION_CONFLICT in reasons)
-    return partition.ask(ask.ChangeEvent(spec, version), event, **organizer_of(reasons))
+    return partition.ask(ask.ChangeEvent(spec, version), event, **sender_for(reasons))
 
 
-def close(reasons: Reasons) -> Judgement:
+def close_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
-    outcome_of_status(partition, event, reasons)
-    return partition.ask(ask.CloseEvent(), event, **organizer_of(reasons))
+    set_event_status(partition, event, reasons)
+    return partition.ask(ask.CloseEvent(), event, **sender_for(reasons))
 
 
-def end(reasons: Reasons) -> Judgement:
+def end_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
-    outcome_of_status(partition, event, reasons)
+    set_event_status(partition, event, reasons)
     if R.NOT_ENDED_YET not in reasons:
         partition.later(ENDS_S)
-    return partition.ask(ask.EndEvent(), event, **organizer_of(reasons))
+    return partition.ask(ask.EndEvent(), event, **sender_for(reasons))
 
 
 def _party(reasons: Reasons) -> tuple[str, ...]:
@@ -195,7 +195,7 @@ def register(reasons: Reasons) -> Judgement:
     ends_s = ENDS_S if R.EVENT_ENDED in reasons else 0
     spec = _register_spec(reasons, partition.now_ms + ends_s * 1000)
     partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
-    outcome_of_status(partition, event, reasons)
+    set_event_status(partition, event, reasons)
     if R.NOT_OPEN in reasons:
         partition.ask(ask.CloseEvent(), event)
     code: str | None = "good"
@@ -214,11 +214,11 @@ def register(reasons: Reasons) -> Judgement:
         invitation=invitation,
         payment=PaymentMethod.AT_DOOR if R.PAYMENT_REFUSED in reasons else UNSET,
         prices=(5,) if R.PRICE_REFUSED in reasons else UNSET,
-        **organizer_of(reasons),
+        **sender_for(reasons),
     )
 
 
-class Subject:
+class TargetRegistration:
     """A two-ticket registration, set up so that the given reasons apply to commands about it."""
 
     def __init__(self, reasons: Reasons, *, held: bool = False, card: bool = False) -> None:
@@ -245,7 +245,7 @@ class Subject:
         self.by_registrant = True
         self.only_seat = False
 
-    def asked(self, build_command: Callable[[str, int], ask.Command]) -> Judgement:
+    def send(self, build_command: Callable[[str, int], ask.Command]) -> Judgement:
         """Send the command that `build_command` returns for the registration id and first ticket number."""
         partition, reasons = self.partition, self.reasons
         if reasons & {R.SEAT_CHECKED_IN, R.ALREADY_CHECKED_IN}:
@@ -254,32 +254,32 @@ class Subject:
             partition.ask(ask.Cancel(self.id), self.event)
         if R.NOT_OPEN in reasons:
             partition.ask(ask.CloseEvent(), self.event)
-        outcome_of_status(partition, self.event, reasons)
+        set_event_status(partition, self.event, reasons)
         registration = "reg_none" if R.UNKNOWN_REGISTRATION in reasons else self.id
         seat = 99 if R.UNKNOWN_SEAT in reasons else self.seat
         body = build_command(registration, seat)
         if isinstance(body, ask.CheckIn | ask.ExpireHold) or not self.by_registrant:
-            return partition.ask(body, self.event, **organizer_of(reasons))
+            return partition.ask(body, self.event, **sender_for(reasons))
         return partition.ask(
             body,
             self.event,
             actor=Actor.REGISTRANT,
             holder=7 if R.LINK_REPLACED in reasons else 1,
             seat=self.seat if self.only_seat else None,
-            **organizer_of(reasons),
+            **sender_for(reasons),
         )
 
 
-def confirm(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
+def confirm_hold(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
     if R.NOT_HELD in reasons and R.ORGANIZER_MUST_CONFIRM in reasons:
         spec = replace(SPEC, holds=Holds(60, registrant_may_confirm=False))
         subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
-    return subject.asked(lambda registration, _: ask.ConfirmHold(registration))
+    return subject.send(lambda registration, _: ask.ConfirmHold(registration))
 
 
-def _answer(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Judgement:
-    subject = Subject(reasons)
+def _decide_application(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Judgement:
+    subject = TargetRegistration(reasons)
     partition, event = subject.partition, subject.event
     spec = replace(SPEC, needs_approval=True)
     partition.ask(ask.ChangeEvent(spec, 2), event)
@@ -288,23 +288,23 @@ def _answer(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Jud
     if R.FULL in reasons:
         partition.ask(ask.ChangeEvent(with_capacity(spec, main=2), 3), event)
     subject.by_registrant = bool(reasons & {R.ORGANIZER_MUST_CONFIRM, R.LINK_REPLACED})
-    return subject.asked(command)
+    return subject.send(command)
 
 
 def approve(reasons: Reasons) -> Judgement:
-    return _answer(reasons, lambda registration, _: ask.Approve(registration))
+    return _decide_application(reasons, lambda registration, _: ask.Approve(registration))
 
 
 def decline(reasons: Reasons) -> Judgement:
-    return _answer(reasons, lambda registration, _: ask.Decline(registration, "we"))
+    return _decide_application(reasons, lambda registration, _: ask.Decline(registration, "we"))
 
 
-def verify(reasons: Reasons) -> Judgement:
+def verify_entry(reasons: Reasons) -> Judgement:
     """Verify a person's second draw entry."""
     draw = PartitionDraw(one_per_email=R.ALREADY_REGISTERED in reasons)
     draw.enter(person="we")
     entry = draw.request(person="we")
-    outcome_of_status(draw.partition, draw.event, reasons)
+    set_event_status(draw.partition, draw.event, reasons)
     if R.NOT_OPEN in reasons:
         draw.ask(ask.CloseEvent())
     return draw.verify(entry, "we" if R.ALREADY_ENTERED in reasons else "other mailbox")
@@ -319,85 +319,85 @@ def move_entry(reasons: Reasons) -> Judgement:
     return draw.ask(ask.Move(entry, 1, "none" if R.UNKNOWN_CATEGORY in reasons else "vip"), Actor.ORGANIZER)
 
 
-def give_up(reasons: Reasons) -> Judgement:
+def give_up_beacon(reasons: Reasons) -> Judgement:
     draw = PartitionDraw()
     draw.close()
     draw.partition.later(30 if R.DRAW_NOT_DUE in reasons else 600)
-    outcome_of_status(draw.partition, draw.event, reasons)
+    set_event_status(draw.partition, draw.event, reasons)
     return draw.ask(
         ask.GiveUpBeacon(), Actor.SYSTEM if R.ORGANIZER_MUST_CHANGE in reasons else Actor.ORGANIZER
     )
 
 
-def extend(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
-    return subject.asked(lambda registration, _: ask.ExtendHold(registration, 60))
+def extend_hold(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
+    return subject.send(lambda registration, _: ask.ExtendHold(registration, 60))
 
 
-def release(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
-    return subject.asked(lambda registration, _: ask.ReleaseHold(registration))
+def release_hold(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
+    return subject.send(lambda registration, _: ask.ReleaseHold(registration))
 
 
-def expire(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons, held=True)
+def expire_hold(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons, held=True)
     subject.partition.later(59 if R.HOLD_NOT_DUE in reasons else 60)
-    return subject.asked(lambda registration, _: ask.ExpireHold(registration, 1))
+    return subject.send(lambda registration, _: ask.ExpireHold(registration, 1))
 
 
 def pay(reasons: Reasons) -> Judgement:
     """Record a payment, or provoke a refusal by refunding money that was never paid."""
-    subject = Subject(reasons)
+    subject = TargetRegistration(reasons)
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     amount_minor = -1 if R.PAYMENT_REFUSED in reasons else 1
-    return subject.asked(lambda registration, _: ask.RecordPayment(registration, "we", amount_minor))
+    return subject.send(lambda registration, _: ask.RecordPayment(registration, "we", amount_minor))
 
 
 def refund(reasons: Reasons) -> Judgement:
     """Manually refund an overpayment, whose refund may already be in progress."""
-    subject, source = Subject(reasons), MoneySource.TRANSFER
+    subject, source = TargetRegistration(reasons), MoneySource.TRANSFER
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     subject.partition.ask(ask.RecordPayment(subject.id, "we", 1, payment="pay_1"), subject.event)
     if R.REFUND_IN_PROGRESS in reasons:
         begin = ask.BeginRefund(subject.id, "we", "rfd_1", 1, source, "", ("pay_1",))
         subject.partition.ask(begin, subject.event)
-    return subject.asked(lambda registration, _: ask.RecordRefund(registration, "we", 1, source))
+    return subject.send(lambda registration, _: ask.RecordRefund(registration, "we", 1, source))
 
 
-def choose(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons)
+def choose_addon(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons)
     subject.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
     target = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
     _change_offer(subject, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
         target = "none"
     slot = "none/1" if R.SLOT_NOT_OFFERED in reasons else UNSET
-    return subject.asked(lambda registration, seat: ask.ChooseAddOn(registration, seat, target, slot))
+    return subject.send(lambda registration, seat: ask.ChooseAddOn(registration, seat, target, slot))
 
 
-def change_spots(reasons: Reasons) -> Judgement:
+def change_seats(reasons: Reasons) -> Judgement:
     """Reseat two of three tickets, which initially have seats 1 to 3."""
     partition = reasons.partition()
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
-    spots = "/A/3" if R.SPOT_TAKEN in reasons else "/A/4", "/A/9" if R.SPOT_NOT_OFFERED in reasons else "/A/5"
-    return partition.ask(ask.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), spots), event)
+    seats = "/A/3" if R.SPOT_TAKEN in reasons else "/A/4", "/A/9" if R.SPOT_NOT_OFFERED in reasons else "/A/5"
+    return partition.ask(ask.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), seats), event)
 
 
-def cancel(reasons: Reasons) -> Judgement:
-    return Subject(reasons).asked(ask.Cancel)
+def cancel_ticket(reasons: Reasons) -> Judgement:
+    return TargetRegistration(reasons).send(ask.Cancel)
 
 
-def move(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons)
+def change_ticket_type(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons)
     target = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
     _change_offer(subject, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
         target = "none"
-    return subject.asked(lambda registration, seat: ask.Move(registration, seat, target))
+    return subject.send(lambda registration, seat: ask.Move(registration, seat, target))
 
 
-def _change_offer(subject: Subject, reasons: Reasons) -> None:
+def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
     """Take the ticket types off sale, raise their price or sell them out, as the reasons require."""
     spec = subject.partition.event(subject.event).spec
     if R.CATEGORY_NOT_ON_SALE in reasons:
@@ -414,7 +414,7 @@ def _change_offer(subject: Subject, reasons: Reasons) -> None:
 
 
 def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
-    subject = Subject(reasons)
+    subject = TargetRegistration(reasons)
     partition = subject.partition
     partition.register(subject.event, "std", person="they", form_version=2)
     spec = replace(
@@ -426,33 +426,35 @@ def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
         spec = replace(spec, seats_per_person=None)
     partition.ask(ask.ChangeEvent(spec, 2), subject.event)
     box = sealed("cmd_" + "0" * 32)
-    return subject.asked(
+    return subject.send(
         lambda registration, seat: ask.Transfer(registration, "they", box, None if whole else seat)
     )
 
 
-def transfer(reasons: Reasons) -> Judgement:
+def transfer_registration(reasons: Reasons) -> Judgement:
     return _transfer(reasons, whole=True)
 
 
-def transfer_seat(reasons: Reasons) -> Judgement:
+def transfer_ticket(reasons: Reasons) -> Judgement:
     return _transfer(reasons, whole=False)
 
 
-def answers(reasons: Reasons) -> Judgement:
+def change_answers(reasons: Reasons) -> Judgement:
     version = 1 if R.FORM_VERSION_OUTDATED in reasons else 2
     box = sealed("cmd_" + "0" * 32)
-    return Subject(reasons).asked(lambda registration, _: ask.ChangeAnswers(registration, "we", box, version))
+    return TargetRegistration(reasons).send(
+        lambda registration, _: ask.ChangeAnswers(registration, "we", box, version)
+    )
 
 
 def check_in(reasons: Reasons) -> Judgement:
     holder = 7 if R.TICKET_REPLACED in reasons else 1
     undo = R.NOT_CHECKED_IN in reasons
-    return Subject(reasons).asked(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo))
+    return TargetRegistration(reasons).send(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo))
 
 
 def check_in_on_list(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons)
+    subject = TargetRegistration(reasons)
     partition, event = subject.partition, subject.event
     day = CheckInList("day", text("Day"), window=Window(None, partition.now_ms + 30_000))
     spec = replace(partition.event(event).spec, check_in_lists=(day,))
@@ -465,28 +467,28 @@ def check_in_on_list(reasons: Reasons) -> Judgement:
     if R.LIST_NOT_OPEN in reasons:
         partition.later(60)
     holder, undo = 7 if R.TICKET_REPLACED in reasons else 1, R.NOT_CHECKED_IN in reasons
-    return subject.asked(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
+    return subject.send(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
 
 
-def use_card(reasons: Reasons) -> Judgement:
-    subject = Subject(reasons, card=R.CARD_USED_UP not in reasons)
+def use_pass(reasons: Reasons) -> Judgement:
+    subject = TargetRegistration(reasons, card=R.CARD_USED_UP not in reasons)
     subject.by_registrant = False
-    return subject.asked(lambda registration, _: ask.UsePass(registration, "vis_1", "evt_1", 0))
+    return subject.send(lambda registration, _: ask.UsePass(registration, "vis_1", "evt_1", 0))
 
 
-def delete(reasons: Reasons) -> Judgement:
+def delete_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_DELETABLE in reasons)
-    return partition.ask(ask.DeleteEvent(), event, **organizer_of(reasons))
+    return partition.ask(ask.DeleteEvent(), event, **sender_for(reasons))
 
 
-TOUCH = (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.LINK_REPLACED)
-TABLE: dict[Case, tuple[R, ...]] = {
-    create: (R.SLUG_TAKEN, R.INVALID_CHANGE),
-    change: (R.UNKNOWN_EVENT, R.VERSION_CONFLICT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.INVALID_CHANGE),
-    close: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN),
-    delete: (R.UNKNOWN_EVENT, R.NOT_DELETABLE),
-    end: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.NOT_OPEN, R.NOT_ENDED_YET),
+COMMON_REASONS = (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.LINK_REPLACED)
+REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
+    create_event: (R.SLUG_TAKEN, R.INVALID_CHANGE),
+    change_event: (R.UNKNOWN_EVENT, R.VERSION_CONFLICT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.INVALID_CHANGE),
+    close_event: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN),
+    delete_event: (R.UNKNOWN_EVENT, R.NOT_DELETABLE),
+    end_event: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.NOT_OPEN, R.NOT_ENDED_YET),
     register: (
         R.UNKNOWN_EVENT,
         R.EVENT_CANCELLED,
@@ -513,19 +515,19 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.WAITLIST_FULL,
     ),
     register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID),
-    confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
-    approve: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
-    decline: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
-    verify: (R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN, R.ALREADY_ENTERED, R.ALREADY_REGISTERED),
+    confirm_hold: (*COMMON_REASONS, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
+    approve: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
+    decline: (*COMMON_REASONS, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
+    verify_entry: (R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN, R.ALREADY_ENTERED, R.ALREADY_REGISTERED),
     move_entry: (R.UNKNOWN_CATEGORY, R.ENTRY_LOCKED),
-    give_up: (R.EVENT_CANCELLED, R.DRAW_NOT_DUE, R.ORGANIZER_MUST_CHANGE),
-    extend: (*TOUCH, R.NOT_HELD),
-    release: (*TOUCH, R.NOT_HELD),
-    expire: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
+    give_up_beacon: (R.EVENT_CANCELLED, R.DRAW_NOT_DUE, R.ORGANIZER_MUST_CHANGE),
+    extend_hold: (*COMMON_REASONS, R.NOT_HELD),
+    release_hold: (*COMMON_REASONS, R.NOT_HELD),
+    expire_hold: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
     pay: (R.UNKNOWN_EVENT, R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM, R.PAYMENT_REFUSED),
     refund: (R.UNKNOWN_EVENT, R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM, R.REFUND_IN_PROGRESS),
-    choose: (
-        *TOUCH,
+    choose_addon: (
+        *COMMON_REASONS,
         R.EVENT_ENDED,
         R.NOT_OPEN,
         R.NOT_ACTIVE,
@@ -537,10 +539,16 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.ADDON_NOT_ALLOWED,
         R.FULL,
     ),
-    change_spots: (R.UNKNOWN_SEAT, R.SPOT_NOT_OFFERED, R.SPOT_TAKEN),
-    cancel: (*TOUCH, R.NOT_ACTIVE, R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT, R.SEAT_CHECKED_IN),
-    move: (
-        *TOUCH,
+    change_seats: (R.UNKNOWN_SEAT, R.SPOT_NOT_OFFERED, R.SPOT_TAKEN),
+    cancel_ticket: (
+        *COMMON_REASONS,
+        R.NOT_ACTIVE,
+        R.ORGANIZER_MUST_CHANGE,
+        R.UNKNOWN_SEAT,
+        R.SEAT_CHECKED_IN,
+    ),
+    change_ticket_type: (
+        *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.UNKNOWN_SEAT,
         R.SEAT_CHECKED_IN,
@@ -550,16 +558,16 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.PAYMENT_REFUSED,
         R.FULL,
     ),
-    transfer: (
-        *TOUCH,
+    transfer_registration: (
+        *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
         R.SEAT_CHECKED_IN,
         R.ALREADY_REGISTERED,
         R.SEATS_PER_PERSON,
     ),
-    transfer_seat: (
-        *TOUCH,
+    transfer_ticket: (
+        *COMMON_REASONS,
         R.NOT_ACTIVE,
         R.ORGANIZER_MUST_CHANGE,
         R.UNKNOWN_SEAT,
@@ -567,8 +575,8 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.ALREADY_REGISTERED,
         R.SEATS_PER_PERSON,
     ),
-    answers: (*TOUCH, R.NOT_ACTIVE, R.FORM_VERSION_OUTDATED),
-    use_card: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE, R.CARD_USED_UP),
+    change_answers: (*COMMON_REASONS, R.NOT_ACTIVE, R.FORM_VERSION_OUTDATED),
+    use_pass: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE, R.CARD_USED_UP),
     check_in: (
         R.UNKNOWN_EVENT,
         R.EVENT_CANCELLED,
@@ -593,26 +601,26 @@ TABLE: dict[Case, tuple[R, ...]] = {
     ),
 }
 # Reasons that rules version 1 does not report.
-ADDED = {
+NEWER_REASONS = {
     *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
     *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
     *(R.NOT_INVITED, R.INVITATION_USED, R.SLOT_NOT_OFFERED),
 }
-ADDED_HERE: dict[Case, set[R]] = {
+NEWER_REASONS_BY_CASE: dict[Case, set[R]] = {
     register_unpaid: set(R),
-    change_spots: set(R),
+    change_seats: set(R),
     approve: set(R),
     decline: set(R),
-    verify: set(R),
-    give_up: set(R),
+    verify_entry: set(R),
+    give_up_beacon: set(R),
     move_entry: set(R),
     pay: set(R),
     refund: set(R),
-    choose: set(R),
+    choose_addon: set(R),
     check_in_on_list: set(R),
-    delete: set(R),
-    use_card: set(R),
-    transfer_seat: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
+    delete_event: set(R),
+    use_pass: set(R),
+    transfer_ticket: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
 }
 
 # Groups of mutually exclusive reasons, for any command.
@@ -644,12 +652,12 @@ EXCLUSIVE = (
     {R.UNKNOWN_SEAT, R.FULL},  # an unknown ticket needs no pool
 )
 # Groups of reasons that are mutually exclusive for one command only.
-EXCLUSIVE_HERE: dict[Case, tuple[set[R], ...]] = {
-    move: ({R.UNKNOWN_CATEGORY, R.CATEGORY_NOT_ON_SALE}, {R.UNKNOWN_CATEGORY, R.FULL}),
-    cancel: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # the first needs an existing ticket
+EXCLUSIVE_BY_CASE: dict[Case, tuple[set[R], ...]] = {
+    change_ticket_type: ({R.UNKNOWN_CATEGORY, R.CATEGORY_NOT_ON_SALE}, {R.UNKNOWN_CATEGORY, R.FULL}),
+    cancel_ticket: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # the first needs an existing ticket
 }
 # Adjacent reasons that belong to different commands or log records, and so never coincide.
-NEVER_MEET = {
+UNRELATED_PAIRS = {
     (R.MALFORMED, R.QUARANTINED),
     (R.QUARANTINED, R.UNKNOWN_EVENT),
     (R.UNKNOWN_EVENT, R.SLUG_TAKEN),
@@ -674,23 +682,23 @@ NEVER_MEET = {
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }
 # Reasons for log records that cannot be decoded. tests/fast/encoding checks their order.
-OF_RECORDS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
+UNREADABLE_RECORD_PAIRS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
 
 
-def can_meet(case: Case, reasons: set[R]) -> bool:
+def can_coincide(case: Case, reasons: set[R]) -> bool:
     """Return whether the reasons can all apply to one command."""
-    return not any(len(group & reasons) > 1 for group in (*EXCLUSIVE, *EXCLUSIVE_HERE.get(case, ())))
+    return not any(len(group & reasons) > 1 for group in (*EXCLUSIVE, *EXCLUSIVE_BY_CASE.get(case, ())))
 
 
 def cases() -> Iterator[Any]:
     """Yield each case's single reasons and compatible pairs, under the newest and the first rules."""
-    for case, listed in TABLE.items():
+    for case, listed in REASONS_BY_CASE.items():
         for size in (1, 2):
             for reasons in combinations(listed, size):
-                if can_meet(case, set(reasons)):
+                if can_coincide(case, set(reasons)):
                     name = f"{case.__name__}:{'+'.join(reasons)}"
                     yield pytest.param(case, reasons, NEWEST_RULES, id=name)
-                    if not set(reasons) & (ADDED | ADDED_HERE.get(case, set())):
+                    if not set(reasons) & (NEWER_REASONS | NEWER_REASONS_BY_CASE.get(case, set())):
                         yield pytest.param(case, reasons, 1, id=f"{name}:before")
 
 
@@ -702,7 +710,7 @@ def test_reason_with_the_highest_precedence_is_reported(case: Case, reasons: tup
     assert decision.refusal is min(reasons, key=PRECEDENCE.index), decision.detail
 
 
-@pytest.mark.parametrize("case", list(TABLE), ids=lambda case: case.__name__)
+@pytest.mark.parametrize("case", list(REASONS_BY_CASE), ids=lambda case: case.__name__)
 def test_each_case_is_accepted_when_no_reason_applies(case: Case):
     decision = case(Reasons()).decision
     assert decision.refusal is None, decision.detail
@@ -711,15 +719,15 @@ def test_each_case_is_accepted_when_no_reason_applies(case: Case):
 def test_every_adjacent_pair_of_reasons_is_covered_or_declared_impossible():
     covered = {
         pair
-        for case, listed in TABLE.items()
+        for case, listed in REASONS_BY_CASE.items()
         for pair in combinations(sorted(listed, key=PRECEDENCE.index), 2)
-        if can_meet(case, set(pair))
+        if can_coincide(case, set(pair))
     }
     missing = [
         pair
         for pair in pairwise(PRECEDENCE)
-        if pair not in covered | NEVER_MEET | OF_RECORDS
+        if pair not in covered | UNRELATED_PAIRS | UNREADABLE_RECORD_PAIRS
         and not any(set(pair) <= group for group in EXCLUSIVE)
     ]
     assert not missing
-    assert {refusal for listed in TABLE.values() for refusal in listed} == set(PRECEDENCE[4:])
+    assert {refusal for listed in REASONS_BY_CASE.values() for refusal in listed} == set(PRECEDENCE[4:])

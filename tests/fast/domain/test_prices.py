@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.conference import of_decision
+from tests.support.domain.conference import registration_after
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from tests.support.rules_versions import CHOSEN_PRICES
 from veltrix.domain import commands as ask
@@ -19,7 +19,7 @@ HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, 5_000), locks=
 STAFF = AccessCode("staff", categories=("crew",), locks=False)
 
 
-def evening(**changes: object) -> EventSpec:
+def flexible_price_spec(**changes: object) -> EventSpec:
     """Return an event whose standard ticket costs 25 euros, or a chosen price of at least 10."""
     tickets = (
         category("std", price_minor=2_500, minimum_minor=1_000),
@@ -42,11 +42,11 @@ def partition() -> Partition:
 
 
 def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Partition):
-    event = partition.create(evening())
-    order = of_decision(partition.register(event, "std", "std", "fix", prices=(1_000, None, None)))
-    assert [seat.price_minor for seat in order.seats] == [1_000, 2_500, 3_000]
-    order = of_decision(partition.register(event, "std", prices=(4_000,), access_code="half"))
-    assert [seat.price_minor for seat in order.seats] == [2_000]
+    event = partition.create(flexible_price_spec())
+    order = registration_after(partition.register(event, "std", "std", "fix", prices=(1_000, None, None)))
+    assert [ticket.price_minor for ticket in order.seats] == [1_000, 2_500, 3_000]
+    order = registration_after(partition.register(event, "std", prices=(4_000,), access_code="half"))
+    assert [ticket.price_minor for ticket in order.seats] == [2_000]
 
 
 @pytest.mark.parametrize(
@@ -55,32 +55,32 @@ def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Part
 def test_chosen_price_is_refused_out_of_range_or_for_a_fixed_price_ticket(
     partition: Partition, key: str, price_minor: int
 ):
-    event = partition.create(evening())
+    event = partition.create(flexible_price_spec())
     refused = partition.register(event, key, prices=(price_minor,))
     assert refused.decision.refusal is Refusal.PRICE_REFUSED
 
 
 def test_organizers_may_go_below_the_minimum(partition: Partition):
-    event = partition.create(evening())
-    order = of_decision(partition.register(event, "std", prices=(0,), actor=Actor.ORGANIZER))
+    event = partition.create(flexible_price_spec())
+    order = registration_after(partition.register(event, "std", prices=(0,), actor=Actor.ORGANIZER))
     assert order.total_minor() == 0
 
 
 def test_older_rules_ignore_a_chosen_price():
     """Logs from before the upgrade must replay unchanged."""
     partition = under_rules(CHOSEN_PRICES - 1)
-    event = partition.create(evening())
-    assert of_decision(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
+    event = partition.create(flexible_price_spec())
+    assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
     partition.ask(ask.AdoptRules(CHOSEN_PRICES), "", actor=Actor.SYSTEM)
-    assert of_decision(partition.register(event, "std", prices=(1_000,))).total_minor() == 1_000
+    assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 1_000
 
 
 def test_ticket_type_that_needs_a_code_is_sold_only_with_a_matching_code(partition: Partition):
-    event = partition.create(evening())
+    event = partition.create(flexible_price_spec())
     assert partition.register(event, "crew").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     refused = partition.register(event, "crew", access_code="half")
     assert refused.decision.refusal is Refusal.ACCESS_CODE_INVALID
     partition.registered(event, "crew", access_code="staff")
     partition.registered(event, "fix")
-    spec = replace(evening(), slug="none", access_codes=())
+    spec = replace(flexible_price_spec(), slug="none", access_codes=())
     assert partition.register(partition.create(spec), "crew").decision.refusal is Refusal.ACCESS_CODE_REQUIRED

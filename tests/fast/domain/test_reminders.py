@@ -25,12 +25,12 @@ from veltrix.domain.state import evolve
 from veltrix.domain.validation.event import check_spec
 
 HOUR_MS = 3_600_000
-BEGIN = datetime.fromtimestamp(NOW_MS / 1000, UTC)
+INITIAL_TIME = datetime.fromtimestamp(NOW_MS / 1000, UTC)
 
 
-def starting(hours: float, **changes: Any) -> EventSpec:
+def spec_starting_in(hours: float, **changes: Any) -> EventSpec:
     """Return a ten-hour event that starts `hours` after the partition's initial time."""
-    start = BEGIN + timedelta(hours=hours)
+    start = INITIAL_TIME + timedelta(hours=hours)
     end = start + timedelta(hours=10)
     return event_spec(
         time_zone="UTC",
@@ -43,7 +43,7 @@ def starting(hours: float, **changes: Any) -> EventSpec:
 both_rules = pytest.mark.parametrize("rules", [Since.REMINDERS, limits.NEWEST_RULES])
 
 
-def reminding_partition(rules: int) -> Partition:
+def partition_with_rules(rules: int) -> Partition:
     partition = Partition()
     partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
     return partition
@@ -59,8 +59,8 @@ def remind(partition: Partition, event: str) -> bool:
 
 @both_rules
 def test_default_reminder_is_sent_once_24_hours_before_the_start(rules: int):
-    partition = reminding_partition(rules)
-    event = partition.create(starting(30))
+    partition = partition_with_rules(rules)
+    event = partition.create(spec_starting_in(30))
     partition.now_ms = NOW_MS + 6 * HOUR_MS - 1
     assert not remind(partition, event)
     partition.now_ms += 1
@@ -72,17 +72,17 @@ def test_default_reminder_is_sent_once_24_hours_before_the_start(rules: int):
 
 @both_rules
 def test_empty_reminder_list_disables_reminders(rules: int):
-    partition = reminding_partition(rules)
-    event = partition.create(starting(30, reminders=()))
+    partition = partition_with_rules(rules)
+    event = partition.create(spec_starting_in(30, reminders=()))
     partition.now_ms += 29 * HOUR_MS
     assert not remind(partition, event)
 
 
 @both_rules
 def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
-    partition = reminding_partition(rules)
+    partition = partition_with_rules(rules)
     draft, cancelled, begun = (
-        partition.create(starting(30, slug=slug), opened=slug != "a") for slug in "abc"
+        partition.create(spec_starting_in(30, slug=slug), opened=slug != "a") for slug in "abc"
     )
     partition.ask(ask.CancelEvent(), cancelled)
     partition.now_ms += 30 * HOUR_MS - 1
@@ -95,7 +95,7 @@ def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
 def test_rules_without_reminders_refuse_the_command_as_unknown():
     """Releases of that time could not decode the command, and a replay must match their decision."""
     partition = Partition()
-    event = partition.create(starting(30))
+    event = partition.create(spec_starting_in(30))
     partition.now_ms += 10 * HOUR_MS
     before = partition.state.log_time_ms
     judgement = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM)
@@ -108,8 +108,8 @@ def test_rules_without_reminders_refuse_the_command_as_unknown():
 
 @both_rules
 def test_reminder_goes_to_confirmed_registrations_and_expires_at_the_start(rules: int):
-    partition = reminding_partition(rules)
-    event = partition.create(starting(30))
+    partition = partition_with_rules(rules)
+    event = partition.create(spec_starting_in(30))
     partition.now_ms += 6 * HOUR_MS
     fact = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM).facts[0]
     kind = fan_out(fact)
@@ -133,7 +133,7 @@ def test_too_many_duplicate_or_out_of_range_reminders_are_invalid():
         assert all(fault.code for fault in faults)
 
 
-TURNS: dict[str, Command] = {
+STATUS_COMMANDS: dict[str, Command] = {
     "open": ask.OpenEvent(),
     "close": ask.CloseEvent(),
     "call-off": ask.CancelEvent(),
@@ -153,8 +153,8 @@ STEPS = st.one_of(
 def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
     rules: int, steps: list[tuple[str, object]], cancels: bool
 ):
-    partition = reminding_partition(rules)
-    event = partition.create(starting(50))
+    partition = partition_with_rules(rules)
+    event = partition.create(spec_starting_in(50))
     start_version, covered, last_ms = 0, set[tuple[int, int]](), -1
     for verb, value in [*steps, ("call-off", None) if cancels else ("remind", None), ("remind", None)]:
         spec = partition.event(event).spec
@@ -163,7 +163,7 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
             partition.now_ms += value
         elif verb == "move":
             assert isinstance(value, int)
-            moved = starting(value, reminders=spec.reminders)
+            moved = spec_starting_in(value, reminders=spec.reminders)
             partition.ask(ask.ChangeEvent(moved, partition.event(event).version), event)
             start_version += moved.starts_ms() != spec.starts_ms()
         elif verb == "reminders":
@@ -190,7 +190,7 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
                 covered |= new
                 last_ms = partition.now_ms
         else:
-            partition.ask(TURNS[verb], event)
+            partition.ask(STATUS_COMMANDS[verb], event)
     assert (partition.event(event).status is EventStatus.CANCELLED) == cancels
 
 
@@ -199,7 +199,7 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
 def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
     partition, replica = Partition(), Partition().state
     judged = [partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)]
-    judged.append(partition.ask(ask.CreateEvent(starting(50), "key_hash")))
+    judged.append(partition.ask(ask.CreateEvent(spec_starting_in(50), "key_hash")))
     event = judged[-1].decision.event
     judged.append(partition.ask(ask.OpenEvent(), event))
     for verb, value in steps:

@@ -10,7 +10,6 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.asking import ENDS_S
 from tests.support.domain.partition import (
     Partition,
     category,
@@ -20,6 +19,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.domain.random_commands import ENDS_S
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -77,15 +77,15 @@ def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(part
 def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition):
     """An uncommitted event cannot be loaded from the ledger, so its in-memory state must be complete."""
     event = partition.create(event_spec(one_per_email=True))
-    seat = partition.registration(partition.registered(event, person="ann")).seats[0]
+    ticket = partition.registration(partition.registered(event, person="ann")).seats[0]
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
-    assert partition.ask(ask.CheckIn(seat.number, 1, "scan"), event).decision.refusal is None
+    assert partition.ask(ask.CheckIn(ticket.number, 1, "scan"), event).decision.refusal is None
 
 
 def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
     """Treating that person as a newcomer would bypass the per-person limits."""
     event = partition.create(event_spec(one_per_email=True))
-    partition.of(event).whole = False
+    partition.state_of(event).whole = False
     with pytest.raises(AssertionError, match="is loaded before"):
         partition.register(event, person="ann")
 
@@ -221,9 +221,9 @@ def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition)
     spec = event_spec(pools=pools, categories=(category("std"), category("veg", "main", "kitchen")))
     event = partition.create(spec)
     assert partition.register(event, "std", "veg", "veg").decision.refusal is Refusal.FULL
-    assert [pool.taken for pool in partition.of(event).pools.values()] == [0, 0]
+    assert [pool.taken for pool in partition.state_of(event).pools.values()] == [0, 0]
     partition.registered(event, "std", "veg")
-    assert [pool.taken for pool in partition.of(event).pools.values()] == [2, 1]
+    assert [pool.taken for pool in partition.state_of(event).pools.values()] == [2, 1]
 
 
 def test_newcomer_overtakes_a_party_that_does_not_fit_only_in_skip_mode(partition: Partition):
@@ -253,7 +253,7 @@ def test_strict_waitlist_leaves_a_free_seat_idle(partition: Partition):
 
 def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
-    [ann, bob, cyd] = partition.of(event).registrations
+    [ann, bob, cyd] = partition.state_of(event).registrations
     seat = partition.registration(ann).seats[0].number
     freed = partition.ask(ask.Cancel(ann, seat), event)
     assert [(fact.kind, fact.registration and fact.registration.id) for fact in freed.facts[1:]] == [
@@ -266,7 +266,7 @@ def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
 
 def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
-    [_, bob, cyd] = partition.of(event).registrations
+    [_, bob, cyd] = partition.state_of(event).registrations
     left = partition.ask(ask.Cancel(bob), event)
     assert kinds(left) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(cyd).status is RegistrationStatus.CONFIRMED
@@ -287,9 +287,9 @@ def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
     registration = partition.registered(event)
     raised = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))
     partition.ask(ask.ChangeEvent(replace(partition.event(event).spec, categories=raised), 2), event)
-    [seat] = partition.registration(registration).seats
-    assert seat.price_minor == 100
-    partition.ask(ask.Move(registration, seat.number, "vip"), event)
+    [ticket] = partition.registration(registration).seats
+    assert ticket.price_minor == 100
+    partition.ask(ask.Move(registration, ticket.number, "vip"), event)
     assert partition.registration(registration).seats[0].price_minor == 1_000
 
 
@@ -298,7 +298,7 @@ def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
     event = partition.create(event_spec(3))
     holders = [partition.registered(event) for _ in range(3)]
     partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=1), 2), event)
-    pool = partition.of(event).pools["main"]
+    pool = partition.state_of(event).pools["main"]
     seen = []
     for holder in holders:
         seen.append((pool.taken, pool.ceiling, pool.free))

@@ -17,7 +17,7 @@ from tests.support.domain.conference import (
     by_contact,
     by_ticket,
     conference,
-    of_decision,
+    registration_after,
     with_workshop,
 )
 from tests.support.domain.partition import (
@@ -63,11 +63,11 @@ def partition() -> Partition:
     return under_rules()
 
 
-def seat_of(registration: Registration, key: str) -> Ticket:
-    return next(seat for seat in registration.seats if seat.category == key)
+def ticket_of_type(registration: Registration, key: str) -> Ticket:
+    return next(ticket for ticket in registration.seats if ticket.category == key)
 
 
-def paid(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
+def record_payment(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
     body = ask.RecordPayment(registration.id, registration.person, amount_minor)
     return partition.ask(body, registration.event)
 
@@ -181,7 +181,7 @@ def test_an_addon_is_given_only_once_its_ticket_has_a_seat(partition: Partition)
     event = partition.create(conference(1, places=2))
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
-    assert partition.of(event).pools["rust"].taken == 0
+    assert partition.state_of(event).pools["rust"].taken == 0
     cancelled = partition.ask(ask.Cancel(first), event)
     assert kinds(cancelled) == [
         FactKind.REGISTRATION_CANCELLED,
@@ -196,7 +196,7 @@ def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_toge
     first = with_workshop(partition, event)
     partition.registered(event)
     anna = with_workshop(partition, event)
-    registrations = partition.of(event).registrations
+    registrations = partition.state_of(event).registrations
     second = next(
         registration
         for registration in registrations.values()
@@ -215,7 +215,7 @@ def test_an_addon_needs_room_in_all_its_pools(partition: Partition):
     with_workshop(partition, event, "dinner")
     waiting = with_workshop(partition, event, "lunch")
     assert addons(waiting) == {"lunch": AddOnStatus.WAITING}
-    assert partition.of(event).pools["rust"].taken == 0
+    assert partition.state_of(event).pools["rust"].taken == 0
 
 
 def test_waitlisted_addon_counts_as_the_one_choice_of_its_group(partition: Partition):
@@ -265,14 +265,14 @@ def test_each_workshop_has_a_waitlist_of_its_own(partition: Partition):
 def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
     event = partition.create(conference())
     chosen = ((0, "rust"), (0, "dinner"), (1, "rust"))
-    party = of_decision(partition.register(event, "std", "std", addons=chosen))
+    party = registration_after(partition.register(event, "std", "std", addons=chosen))
     partition.ask(ask.Cancel(party.id, party.seats[0].number), event)
     after = partition.registration(party.id)
-    assert [(seat.category, seat.has_place) for seat in after.seats] == [
+    assert [(ticket.category, ticket.has_place) for ticket in after.seats] == [
         *(("std", False), ("std", True)),
         *(("rust", False), ("dinner", False), ("rust", True)),
     ]
-    assert partition.of(event).waiting.parties == 0
+    assert partition.state_of(event).waiting.parties == 0
 
 
 def test_repeatedly_choosing_and_cancelling_an_addon_reuses_its_number(partition: Partition):
@@ -281,7 +281,7 @@ def test_repeatedly_choosing_and_cancelling_an_addon_reuses_its_number(partition
     [ticket] = registration.seats
     for _ in range(3):
         chosen = by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket.number, "rust"))
-        seat = seat_of(of_decision(chosen), "rust").number
+        seat = ticket_of_type(registration_after(chosen), "rust").number
         by_contact(partition, registration, ask.Cancel(registration.id, seat))
     assert [item.number for item in partition.registration(registration.id).seats] == [1, 2]
 
@@ -299,7 +299,7 @@ def test_one_ticket_code_covers_the_addons(partition: Partition):
 SPEAKERS = AccessCode("speakers", uses=2, categories=("speaker", "speakers-dinner"))
 
 
-def with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
+def spec_with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
     """Return a conference with a ticket type and an add-on that are only for speakers."""
     speaker_types = (category("speaker"), category("speakers-dinner", "dinner", addon_to=("speaker",)))
     spec = conference(places=5, codes_by_category=True, access_codes=codes or (SPEAKERS,), **changes)
@@ -307,7 +307,7 @@ def with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
 
 
 def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
-    event = partition.create(with_speakers())
+    event = partition.create(spec_with_speakers())
     assert partition.register(event, "std").decision.refusal is None
     assert partition.register(event, "speaker").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     assert partition.register(event, "speaker", access_code="wrong").decision.refusal is (
@@ -319,7 +319,7 @@ def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
 def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     """Otherwise whoever reads a newsletter could register as a speaker."""
     sale = AccessCode("sale", discount=Discount(DiscountKind.PERCENT, 1_000), locks=False)
-    event = partition.create(with_speakers(SPEAKERS, sale))
+    event = partition.create(spec_with_speakers(SPEAKERS, sale))
     refused = partition.register(event, "speaker", access_code="sale").decision.refusal
     assert refused is Refusal.ACCESS_CODE_INVALID
     registration = partition.registration(partition.registered(event, "std", access_code="sale"))
@@ -330,7 +330,7 @@ def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
 
 
 def test_legacy_codes_lock_the_whole_event_and_count_registrations(partition: Partition):
-    event = partition.create(replace(with_speakers(), codes_by_category=False))
+    event = partition.create(replace(spec_with_speakers(), codes_by_category=False))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     party = partition.register(event, "speaker", "speaker", access_code="speakers")
     assert party.decision.refusal is None
@@ -338,15 +338,15 @@ def test_legacy_codes_lock_the_whole_event_and_count_registrations(partition: Pa
 
 
 def test_unrestricted_code_locks_the_whole_event_unless_locking_is_off(partition: Partition):
-    event = partition.create(with_speakers(AccessCode("members")))
+    event = partition.create(spec_with_speakers(AccessCode("members")))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     assert partition.register(event, "std", access_code="members").decision.refusal is None
-    open_to_all = partition.create(with_speakers(AccessCode("friends", locks=False), slug="open"))
+    open_to_all = partition.create(spec_with_speakers(AccessCode("friends", locks=False), slug="open"))
     assert partition.register(open_to_all, "std").decision.refusal is None
 
 
 def test_ticket_with_addons_consumes_one_code_use_until_cancelled(partition: Partition):
-    event = partition.create(with_speakers())
+    event = partition.create(spec_with_speakers())
     dinner = ((0, "speakers-dinner"),)
     first = partition.registered(event, "speaker", access_code="speakers", addons=dinner)
     partition.registered(event, "speaker", access_code="speakers", addons=dinner)
@@ -358,12 +358,12 @@ def test_ticket_with_addons_consumes_one_code_use_until_cancelled(partition: Par
 
 def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Partition):
     """A speaker adds the speakers' dinner later, without the code and without another use."""
-    event = partition.create(with_speakers())
+    event = partition.create(spec_with_speakers())
     registration = partition.registration(partition.registered(event, "speaker", access_code="speakers"))
     other = partition.registration(partition.registered(event, "std"))
     chosen = ask.ChooseAddOn(registration.id, registration.seats[0].number, "speakers-dinner")
     assert by_contact(partition, registration, chosen).decision.refusal is None
-    assert partition.of(event).code_uses == {"speakers": 1}
+    assert partition.state_of(event).code_uses == {"speakers": 1}
     moved = by_contact(partition, other, ask.Move(other.id, other.seats[0].number, "speaker"))
     assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
 
@@ -384,18 +384,18 @@ def test_code_discounts_only_its_ticket_types_and_never_below_zero_or_upward(
     partition: Partition, discount: Discount, price_minor: int
 ):
     code = AccessCode("code", categories=("std",), discount=discount, locks=False)
-    event = partition.create(with_speakers(code))
+    event = partition.create(spec_with_speakers(code))
     registration = with_workshop(partition, event, access_code="code")
-    assert [seat.price_minor for seat in registration.seats] == [price_minor, 5_000]
-    assert [seat.code or None for seat in registration.seats] == ["code", None]
+    assert [ticket.price_minor for ticket in registration.seats] == [price_minor, 5_000]
+    assert [ticket.code or None for ticket in registration.seats] == ["code", None]
 
 
 def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partition):
     """Two of three tickets are cheaper; then the code is used up."""
     code = AccessCode("code", uses=2, discount=Discount(DiscountKind.PRICE, 0), locks=False)
-    event = partition.create(with_speakers(code))
-    party = of_decision(partition.register(event, "std", "std", "std", access_code="code"))
-    assert [seat.price_minor for seat in party.seats] == [0, 0, 30_000]
+    event = partition.create(spec_with_speakers(code))
+    party = registration_after(partition.register(event, "std", "std", "std", access_code="code"))
+    assert [ticket.price_minor for ticket in party.seats] == [0, 0, 30_000]
     assert partition.register(event, "std", access_code="code").decision.refusal is (
         Refusal.ACCESS_CODE_USED_UP
     )
@@ -403,7 +403,7 @@ def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partitio
 
 def test_expired_code_is_refused(partition: Partition):
     closes_ms = partition.now_ms + 1_000
-    event = partition.create(with_speakers(replace(SPEAKERS, valid=Window(None, closes_ms))))
+    event = partition.create(spec_with_speakers(replace(SPEAKERS, valid=Window(None, closes_ms))))
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
     partition.later(1)
     late = partition.register(event, "speaker", access_code="speakers")
@@ -412,7 +412,7 @@ def test_expired_code_is_refused(partition: Partition):
 
 def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
     batch = CodeBatch("press", 5_000, replace(SPEAKERS, hash="", uses=None))
-    event = partition.create(replace(with_speakers(), access_codes=(), code_batches=(batch,)))
+    event = partition.create(replace(spec_with_speakers(), access_codes=(), code_batches=(batch,)))
     first = partition.registered(event, "speaker", access_code="press/4711")
     again = partition.register(event, "speaker", access_code="press/4711")
     assert again.decision.refusal is Refusal.ACCESS_CODE_USED_UP
@@ -427,10 +427,10 @@ def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
 # -- attendees -----------------------------------------------------------------------------------
 
 
-def friends(partition: Partition, event: str, **options: Any) -> Registration:
+def register_two_friends(partition: Partition, event: str, **options: Any) -> Registration:
     """Register Anna and Ben, who has his own e-mail address, each with a workshop."""
     chosen = ((0, "rust"), (1, "cook"))
-    return of_decision(
+    return registration_after(
         partition.register(event, "std", "std", person="anna", guests=(None, "ben"), addons=chosen, **options)
     )
 
@@ -438,7 +438,7 @@ def friends(partition: Partition, event: str, **options: Any) -> Registration:
 def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     """Ben's link can correct and cancel his ticket, but cannot touch Anna's or change the price."""
     event = partition.create(conference())
-    party = friends(partition, event)
+    party = register_two_friends(partition, event)
     annas, bens, *_ = party.seats
     corrected = ask.ChangeAnswers(party.id, "ben", sealed("cmd_" + "1" * 32), 1)
     assert by_ticket(partition, party, bens, corrected).decision.refusal is None
@@ -454,24 +454,24 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     ):
         assert by_ticket(partition, party, bens, body).decision.refusal is refusal
     assert by_ticket(partition, party, bens, ask.Cancel(party.id, bens.number)).decision.refusal is None
-    assert [seat.active for seat in partition.registration(party.id).seats] == [True, False, True, False]
+    assert [ticket.active for ticket in partition.registration(party.id).seats] == [True, False, True, False]
 
 
 def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition: Partition):
     """A waitlisted add-on keeps its position, and the previous holder loses all access."""
     event = partition.create(conference())
-    ahead = of_decision(partition.register(event, "std", addons=((0, "rust"),)))
+    ahead = registration_after(partition.register(event, "std", addons=((0, "rust"),)))
     anna = with_workshop(partition, event, "rust", "dinner", person="anna")
     transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[0].number)
     judgement = by_contact(partition, anna, transfer)
     assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
-    cleo = of_decision(judgement)
+    cleo = registration_after(judgement)
     assert (cleo.person, cleo.box, cleo.status) == ("cleo", transfer.box, RegistrationStatus.CONFIRMED)
     assert addons(cleo) == {"rust": AddOnStatus.WAITING, "dinner": AddOnStatus.GIVEN}
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     by_contact(partition, anna, ask.Cancel(anna.id))
-    for seat in anna.seats:
-        refused = by_contact(partition, anna, ask.Cancel(anna.id, seat.number))
+    for ticket in anna.seats:
+        refused = by_contact(partition, anna, ask.Cancel(anna.id, ticket.number))
         assert refused.decision.refusal is Refusal.NOT_ACTIVE
     partition.ask(ask.Cancel(ahead.id), event)
     assert addons(partition.registration(cleo.id))["rust"] is AddOnStatus.GIVEN
@@ -479,9 +479,9 @@ def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition:
 
 def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition):
     event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
-    party = friends(partition, event)
-    paid(partition, party, 70_000)
-    cleo = of_decision(
+    party = register_two_friends(partition, event)
+    record_payment(partition, party, 70_000)
+    cleo = registration_after(
         partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
     )
     for registration in (partition.registration(party.id), cleo):
@@ -494,20 +494,20 @@ def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition)
 
 def test_transferring_a_registration_leaves_guests_tickets_unchanged(partition: Partition):
     event = partition.create(conference())
-    party = friends(partition, event)
-    after = of_decision(partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1")), event))
+    party = register_two_friends(partition, event)
+    after = registration_after(partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1")), event))
     assert (after.person, after.holder) == ("cleo", 2)
-    assert [seat.holder for seat in after.tickets()] == [2, 1]
+    assert [ticket.holder for ticket in after.tickets()] == [2, 1]
     assert after.seats[1].box == party.seats[1].box
 
 
 def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition: Partition):
     event = partition.create(conference(2, payment=PaymentTerms(transfer=TRANSFER)))
     partition.registered(event)
-    party = friends(partition, event)
+    party = register_two_friends(partition, event)
     judgement = partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
     assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
-    assert [(seat.person or None, seat.holder) for seat in of_decision(judgement).tickets()] == [
+    assert [(ticket.person or None, ticket.holder) for ticket in registration_after(judgement).tickets()] == [
         (None, 1),
         ("cleo", 2),
     ]
@@ -545,68 +545,74 @@ def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Part
     assert to_ben.decision.refusal is Refusal.ALREADY_REGISTERED
     to_anna = partition.ask(ask.Transfer(anna.id, "anna", sealed("cmd_1"), seat), event)
     assert kinds(to_anna) == [FactKind.REGISTRATION_TRANSFERRED]
-    assert of_decision(to_anna).seats[0].holder == 2
+    assert registration_after(to_anna).seats[0].holder == 2
 
 
 # -- payment -------------------------------------------------------------------------------------
 
 
 @pytest.fixture
-def by_transfer(partition: Partition) -> str:
+def bank_transfer_event(partition: Partition) -> str:
     """A conference that is paid by bank transfer within 14 days, or at the door."""
     return partition.create(conference(payment=PaymentTerms(at_door=True, transfer=TRANSFER)))
 
 
-def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, by_transfer: str):
+def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, bank_transfer_event: str):
     """Free tickets and those that are paid at the door are confirmed at once."""
-    at_door = of_decision(partition.register(by_transfer, "std", payment=PaymentMethod.AT_DOOR))
-    held = of_decision(partition.register(by_transfer, "std"))
+    at_door = registration_after(
+        partition.register(bank_transfer_event, "std", payment=PaymentMethod.AT_DOOR)
+    )
+    held = registration_after(partition.register(bank_transfer_event, "std"))
     assert (at_door.status, at_door.hold_deadline_ms) == (RegistrationStatus.CONFIRMED, None)
     assert held.status is RegistrationStatus.HELD
     assert held.hold_deadline_ms == partition.now_ms + 14 * DAY_S * 1000
     free = partition.create(
         conference(slug="free", categories=(category("std"),), payment=PaymentTerms(transfer=TRANSFER))
     )
-    assert of_decision(partition.register(free, "std")).status is RegistrationStatus.CONFIRMED
+    assert registration_after(partition.register(free, "std")).status is RegistrationStatus.CONFIRMED
 
 
-def test_only_full_payment_confirms_a_held_ticket(partition: Partition, by_transfer: str):
-    held = of_decision(partition.register(by_transfer, "std"))
+def test_only_full_payment_confirms_a_held_ticket(partition: Partition, bank_transfer_event: str):
+    held = registration_after(partition.register(bank_transfer_event, "std"))
     by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
-    part = paid(partition, held, 10_000)
+    part = record_payment(partition, held, 10_000)
     assert kinds(part) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
-    assert of_decision(part).status is RegistrationStatus.HELD
-    assert kinds(paid(partition, held, 20_000)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert registration_after(part).status is RegistrationStatus.HELD
+    assert kinds(record_payment(partition, held, 20_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_registrant_cannot_confirm_an_unpaid_hold_after_payments_are_disabled(
-    partition: Partition, by_transfer: str
+    partition: Partition, bank_transfer_event: str
 ):
-    held = of_decision(partition.register(by_transfer, "std"))
-    spec = replace(partition.event(by_transfer).spec, payment=None, holds=Holds(600))
-    partition.ask(ask.ChangeEvent(spec, 2), by_transfer)
+    held = registration_after(partition.register(bank_transfer_event, "std"))
+    spec = replace(partition.event(bank_transfer_event).spec, payment=None, holds=Holds(600))
+    partition.ask(ask.ChangeEvent(spec, 2), bank_transfer_event)
     by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
-    assert kinds(partition.ask(ask.ConfirmHold(held.id), by_transfer)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert kinds(partition.ask(ask.ConfirmHold(held.id), bank_transfer_event)) == [
+        FactKind.REGISTRATION_CONFIRMED
+    ]
 
 
-def test_waitlisted_addon_keeps_the_price_at_the_time_of_request(partition: Partition, by_transfer: str):
-    first = with_workshop(partition, by_transfer)
-    second = with_workshop(partition, by_transfer)
+def test_waitlisted_addon_keeps_the_price_at_the_time_of_request(
+    partition: Partition, bank_transfer_event: str
+):
+    first = with_workshop(partition, bank_transfer_event)
+    second = with_workshop(partition, bank_transfer_event)
     assert second.total_minor() == 30_000
-    spec = partition.event(by_transfer).spec
+    spec = partition.event(bank_transfer_event).spec
     doubled = tuple(
         replace(ticket_type, price_minor=ticket_type.price_minor * 2) for ticket_type in spec.categories
     )
-    partition.ask(ask.ChangeEvent(replace(spec, categories=doubled), 2), by_transfer)
-    partition.ask(ask.Cancel(first.id), by_transfer)
+    partition.ask(ask.ChangeEvent(replace(spec, categories=doubled), 2), bank_transfer_event)
+    partition.ask(ask.Cancel(first.id), bank_transfer_event)
     assert partition.registration(second.id).total_minor() == 35_000
 
 
-def confirmed(partition: Partition, event: str) -> Registration:
-    held = of_decision(partition.register(event, "std"))
-    return of_decision(paid(partition, held, 30_000))
+def buy_ticket(partition: Partition, event: str) -> Registration:
+    held = registration_after(partition.register(event, "std"))
+    return registration_after(record_payment(partition, held, 30_000))
 
 
 def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
@@ -617,14 +623,16 @@ def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     event = partition.create(replace(spec, categories=(*spec.categories, free)))
     partition.later((spec.starts_ms() - partition.now_ms) / 1000 - 4 * 86_400)
     assert partition.register(event, "std").decision.refusal is Refusal.PAYMENT_REFUSED
-    assert of_decision(partition.register(event, "free")).status is RegistrationStatus.CONFIRMED
-    late = of_decision(partition.register(event, "std", actor=Actor.ORGANIZER))
+    assert registration_after(partition.register(event, "free")).status is RegistrationStatus.CONFIRMED
+    late = registration_after(partition.register(event, "std", actor=Actor.ORGANIZER))
     assert (late.status, late.payment.method) == (RegistrationStatus.HELD, PaymentMethod.TRANSFER)
 
 
-def test_unpaid_addon_expires_without_affecting_its_paid_ticket(partition: Partition, by_transfer: str):
-    registration = confirmed(partition, by_transfer)
-    chosen = of_decision(
+def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
+    partition: Partition, bank_transfer_event: str
+):
+    registration = buy_ticket(partition, bank_transfer_event)
+    chosen = registration_after(
         by_contact(
             partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
         )
@@ -632,88 +640,99 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(partition: Parti
     assert (chosen.status, addons(chosen)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.HELD})
     expiry = ask.ExpireHold(chosen.id, chosen.hold_number)
     partition.later(14 * DAY_S - 1)
-    early = partition.ask(expiry, by_transfer, actor=Actor.SYSTEM)
+    early = partition.ask(expiry, bank_transfer_event, actor=Actor.SYSTEM)
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
     partition.later(1)
-    assert kinds(partition.ask(expiry, by_transfer, actor=Actor.SYSTEM)) == [FactKind.ADDON_EXPIRED]
+    assert kinds(partition.ask(expiry, bank_transfer_event, actor=Actor.SYSTEM)) == [FactKind.ADDON_EXPIRED]
     after = partition.registration(registration.id)
     assert (after.status, addons(after)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.EXPIRED})
     assert after.hold_deadline_ms is None
-    assert partition.of(by_transfer).pools["rust"].taken == 0
+    assert partition.state_of(bank_transfer_event).pools["rust"].taken == 0
 
 
-def test_each_addon_has_its_own_deadline(partition: Partition, by_transfer: str):
-    registration = confirmed(partition, by_transfer)
+def test_each_addon_has_its_own_deadline(partition: Partition, bank_transfer_event: str):
+    registration = buy_ticket(partition, bank_transfer_event)
     ticket = registration.seats[0].number
     by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "rust"))
     partition.later(DAY_S)
-    chosen = of_decision(
+    chosen = registration_after(
         by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "dinner"))
     )
     partition.later(13 * DAY_S)
-    partition.ask(ask.ExpireHold(registration.id, chosen.hold_number), by_transfer, actor=Actor.SYSTEM)
+    partition.ask(
+        ask.ExpireHold(registration.id, chosen.hold_number), bank_transfer_event, actor=Actor.SYSTEM
+    )
     after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
     assert after.hold_deadline_ms == partition.now_ms + DAY_S * 1000
     assert after.hold_number > chosen.hold_number
-    assert addons(of_decision(paid(partition, registration, 4_000)))["dinner"] is AddOnStatus.GIVEN
+    assert (
+        addons(registration_after(record_payment(partition, registration, 4_000)))["dinner"]
+        is AddOnStatus.GIVEN
+    )
 
 
-def test_an_addon_does_not_extend_the_hold_of_a_ticket(partition: Partition, by_transfer: str):
-    held = of_decision(partition.register(by_transfer, "std"))
+def test_an_addon_does_not_extend_the_hold_of_a_ticket(partition: Partition, bank_transfer_event: str):
+    held = registration_after(partition.register(bank_transfer_event, "std"))
     partition.later(DAY_S)
     chosen = by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust"))
-    assert of_decision(chosen).hold_deadline_ms == held.hold_deadline_ms
+    assert registration_after(chosen).hold_deadline_ms == held.hold_deadline_ms
 
 
-def test_late_payment_reinstates_ticket_and_addon_if_still_available(partition: Partition, by_transfer: str):
-    held = with_workshop(partition, by_transfer)
+def test_late_payment_reinstates_ticket_and_addon_if_still_available(
+    partition: Partition, bank_transfer_event: str
+):
+    held = with_workshop(partition, bank_transfer_event)
     partition.later(14 * DAY_S)
-    partition.ask(ask.ExpireHold(held.id, 1), by_transfer, actor=Actor.SYSTEM)
-    late = paid(partition, held, 35_000)
+    partition.ask(ask.ExpireHold(held.id, 1), bank_transfer_event, actor=Actor.SYSTEM)
+    late = record_payment(partition, held, 35_000)
     assert [(fact.kind, fact.reason) for fact in late.facts] == [
         (FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     ]
-    assert addons(of_decision(late)) == {"rust": AddOnStatus.GIVEN}
+    assert addons(registration_after(late)) == {"rust": AddOnStatus.GIVEN}
 
 
 def test_late_payment_for_a_resold_seat_is_refundable(partition: Partition):
     event = partition.create(conference(1, payment=PaymentTerms(transfer=TRANSFER)))
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     partition.registered(event)
     partition.later(14 * DAY_S)
     partition.ask(ask.ExpireHold(held.id, 1), event, actor=Actor.SYSTEM)
-    after = of_decision(paid(partition, held, 30_000))
+    after = registration_after(record_payment(partition, held, 30_000))
     assert (after.status, after.total_minor()) == (RegistrationStatus.EXPIRED, 0)
     assert (after.payment.method, after.payment.paid_minor) == (PaymentMethod.TRANSFER, 30_000)
-    assert of_decision(paid(partition, held, -30_000)).payment == Payment(PaymentMethod.TRANSFER, 0)
-    assert paid(partition, held, -1).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert registration_after(record_payment(partition, held, -30_000)).payment == Payment(
+        PaymentMethod.TRANSFER, 0
+    )
+    assert record_payment(partition, held, -1).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_late_payment_reinstates_the_ticket_without_a_resold_addon(partition: Partition, by_transfer: str):
-    held = with_workshop(partition, by_transfer)
-    with_workshop(partition, by_transfer)
+def test_late_payment_reinstates_the_ticket_without_a_resold_addon(
+    partition: Partition, bank_transfer_event: str
+):
+    held = with_workshop(partition, bank_transfer_event)
+    with_workshop(partition, bank_transfer_event)
     partition.later(14 * DAY_S)
-    partition.ask(ask.ExpireHold(held.id, 1), by_transfer, actor=Actor.SYSTEM)
-    after = of_decision(paid(partition, held, 35_000))
+    partition.ask(ask.ExpireHold(held.id, 1), bank_transfer_event, actor=Actor.SYSTEM)
+    after = registration_after(record_payment(partition, held, 35_000))
     assert (after.status, addons(after)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.EXPIRED})
     assert after.total_minor() == 30_000
 
 
-def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition, by_transfer: str):
-    party = of_decision(partition.register(by_transfer, "std", "std"))
-    paid(partition, party, 30_000)
+def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition, bank_transfer_event: str):
+    party = registration_after(partition.register(bank_transfer_event, "std", "std"))
+    record_payment(partition, party, 30_000)
     cancelled = by_contact(partition, party, ask.Cancel(party.id, party.seats[1].number))
     assert kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_holder(
-    partition: Partition, by_transfer: str
+    partition: Partition, bank_transfer_event: str
 ):
-    held = of_decision(partition.register(by_transfer, "student"))
-    registration = of_decision(paid(partition, held, 10_000))
+    held = registration_after(partition.register(bank_transfer_event, "student"))
+    registration = registration_after(record_payment(partition, held, 10_000))
     up = ask.Move(registration.id, registration.seats[0].number, "std")
     assert by_contact(partition, registration, up).decision.refusal is Refusal.PAYMENT_REFUSED
-    assert of_decision(partition.ask(up, by_transfer)).total_minor() == 30_000
+    assert registration_after(partition.ask(up, bank_transfer_event)).total_minor() == 30_000
     down = ask.Move(registration.id, registration.seats[0].number, "student")
-    assert of_decision(by_contact(partition, registration, down)).total_minor() == 10_000
+    assert registration_after(by_contact(partition, registration, down)).total_minor() == 10_000

@@ -35,7 +35,7 @@ def partition(request: pytest.FixtureRequest) -> Partition:
     return Partition(PartitionState(0, rules_version=request.param))
 
 
-def correct(partition: Partition, *, by_s: float) -> None:
+def set_clocks_back(partition: Partition, *, by_s: float) -> None:
     """Set all clocks back, and log time with them."""
     partition.later(-by_s)
     judgement = partition.ask(ask.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
@@ -54,7 +54,7 @@ def test_correction_sets_log_time_back_and_reopens_a_sales_window(partition: Par
     closes_ms = NOW_MS + 3600_000
     event = partition.create(event_spec(windows=(Window(None, closes_ms),)))
     assert partition.register(event).decision.refusal is Refusal.WINDOW_OVER
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     assert partition.state.log_time_ms == NOW_MS
     assert partition.register(event).decision.refusal is None
 
@@ -92,7 +92,7 @@ def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partit
     partition.create(event_spec())
     partition.later(DAY_S)
     partition.create(event_spec(slug="wrong"))
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     envelope, _ = partition.log[-1]
     partition.later(3600)
     partition.create(event_spec(slug="later"))
@@ -106,7 +106,7 @@ def test_hold_created_under_the_wrong_time_keeps_its_length(partition: Partition
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
     partition.later(60)
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     [fact] = correct_hold(partition, event, registration, DAY_S)
     held = partition.registration(registration)
     assert (fact.kind, held.status) == (FactKind.REGISTRATION_HOLD_EXTENDED, RegistrationStatus.HELD)
@@ -120,7 +120,7 @@ def test_hold_created_under_the_correct_time_is_unchanged(partition: Partition):
     registration = partition.registered(event)
     partition.later(DAY_S)
     partition.create(event_spec(slug="wrong"))
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     assert correct_hold(partition, event, registration, DAY_S) == []
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 2 * DAY_S * 1000
 
@@ -131,7 +131,7 @@ def test_hold_restarts_in_full_if_the_clock_error_is_unknown(partition: Partitio
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
     partition.later(60)
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     assert correct_hold(partition, event, registration, 0)
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 60_000 + 600_000
 
@@ -142,7 +142,7 @@ def test_hold_shortened_by_the_event_end_regains_its_length(partition: Partition
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
     assert partition.registration(registration).hold_deadline_ms == event_spec().ends_ms()
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     assert correct_hold(partition, event, registration, DAY_S)
     assert partition.registration(registration).hold_deadline_ms == partition.now_ms + 600_000
 
@@ -154,7 +154,7 @@ def test_correction_does_not_undo_expiries_or_the_end_of_an_event(partition: Par
     partition.later(over_s)
     partition.ask(ask.ExpireHold(registration, 1), event, actor=Actor.SYSTEM)
     partition.ask(ask.EndEvent(), event, actor=Actor.SYSTEM)
-    correct(partition, by_s=over_s)
+    set_clocks_back(partition, by_s=over_s)
     assert partition.statuses(event) == ["expired"]
     assert partition.event(event).status is EventStatus.ENDED
 
@@ -165,8 +165,8 @@ def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partiti
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
     partition.later(over_s)
     partition.ask(ask.Cancel(first), event)
-    assert partition.of(event).settled
-    correct(partition, by_s=over_s)
+    assert partition.state_of(event).settled
+    set_clocks_back(partition, by_s=over_s)
     assert kinds(partition.ask(ask.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(second).status is RegistrationStatus.CONFIRMED
 
@@ -175,7 +175,7 @@ def test_cancellation_notice_goes_by_log_order_not_by_time(partition: Partition)
     partition.later(DAY_S)
     event = partition.create(event_spec())
     early = partition.registered(event)
-    correct(partition, by_s=DAY_S)
+    set_clocks_back(partition, by_s=DAY_S)
     judgement = partition.ask(ask.CancelEvent(), event)
     decision, [fact] = judgement.decision, judgement.facts
     numbered = NumberedFact(0, 1, decision.offset, decision.command, decision.log_time_ms, "", fact)

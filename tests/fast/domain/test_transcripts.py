@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.domain.transcripts import played
+from tests.support.domain.transcripts import run_transcript
 from tests.support.goldens import Goldens
 from tests.support.paths import GOLDEN
 
@@ -15,7 +15,7 @@ TRANSCRIPTS = sorted((GOLDEN / "transcripts").glob("*.txt"))
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_replay_matches_the_transcript(goldens: Goldens, path: Path):
-    goldens.check(f"transcripts/{path.name}", played(path).encode())
+    goldens.check(f"transcripts/{path.name}", run_transcript(path).encode())
 
 
 def test_at_least_eight_transcripts_are_found():

@@ -1,53 +1,53 @@
 """Tests of helper links, which authorize volunteers' phones for check-in, and of walk-in sales."""
 
-from tests.support.house import a_house, quick
+from tests.support.platform import quick, running_platform
 from veltrix.door.access import DOOR_DEVICE_PREFIX
 
 
 async def test_helper_link_authorizes_devices_until_it_or_they_are_revoked():
-    async with a_house() as house:
-        event = await house.open_event(check_in_lists=[{"key": "day-1"}])
+    async with running_platform() as platform:
+        event = await platform.open_event(check_in_lists=[{"key": "day-1"}])
         path = f"/v1/events/{event}/doors"
         created = (
-            await house.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})
+            await platform.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})
         ).json()
-        access = house.service.features.door_access
-        entry = await house.service.base.event_cache.find(event)
+        access = platform.service.features.door_access
+        entry = await platform.service.base.event_cache.find(event)
         secret = created["url"].rpartition("/")[2]
         link = await access.find_link(entry, secret)
         assert await access.find_link(entry, secret[:-1]) is None
         phones = [await access.join(entry, link, name, "Firefox") for name in ("Tom", "Eve")]
         devices = [await access.authenticate_device(entry, phone) for phone in phones]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
-        other_event = await house.service.base.event_cache.find(await house.open_event())
+        other_event = await platform.service.base.event_cache.find(await platform.open_event())
         assert await access.authenticate_device(other_event, phones[0]) is None, (
             "a device is bound to its event"
         )
-        assert (await house.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
+        assert (await platform.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
         assert [await access.authenticate_device(entry, phone) is None for phone in phones] == [True, False]
-        listing = (await house.organizer.get(path)).json()
+        listing = (await platform.organizer.get(path)).json()
         assert {device["name"]: device["revoked"] for device in listing["devices"]} == {
             "Tom": True,
             "Eve": False,
         }
-        assert (await house.organizer.delete(f"{path}/{created['id']}")).status_code == 204
+        assert (await platform.organizer.delete(f"{path}/{created['id']}")).status_code == 204
         assert await access.authenticate_device(entry, phones[1]) is None
-        assert (await house.organizer.get(path)).json()["links"] == []
+        assert (await platform.organizer.get(path)).json()["links"] == []
         assert await access.find_link(entry, secret) is None
 
 
 async def test_helper_link_rejects_unknown_lists_and_a_past_expiry():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         body = {"lists": ["day-1"], "expires_at": "2020-01-01T00:00:00Z"}
-        response = await house.organizer.post(f"/v1/events/{event}/doors", json=body)
+        response = await platform.organizer.post(f"/v1/events/{event}/doors", json=body)
         assert [error["field"] for error in response.json()["errors"]] == ["/lists/0", "/expires_at"]
 
 
 async def test_walk_in_sale_is_idempotent_and_respects_capacity():
-    async with a_house(quick()) as house:
-        event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
-        door = house.client(await house.new_key("door"))
+    async with running_platform(quick()) as platform:
+        event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
+        door = platform.client(await platform.new_key("door"))
         path, body = f"/v1/events/{event}/walk-ins", {"category": "std", "scan_id": "a", "paid": True}
         first = await door.post(path, json=body)
         assert first.status_code == 200, first.text
@@ -56,17 +56,17 @@ async def test_walk_in_sale_is_idempotent_and_respects_capacity():
         assert (await door.post(path, json=body | {"paid": False})).json()["type"].endswith("scan_reused")
         second = await door.post(path, json=body | {"scan_id": "b"})
         assert second.json()["type"].endswith("full")
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [row["status"] for row in rows] == ["confirmed"]
         assert DOOR_DEVICE_PREFIX not in str(rows)
 
 
 async def test_walk_in_is_checked_in_without_a_hold():
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 14}
-    async with a_house() as house:
-        door = house.client(await house.new_key("door"))
+    async with running_platform() as platform:
+        door = platform.client(await platform.new_key("door"))
         for number, terms in enumerate(({"holds": {"ttl_s": 600}}, {"payment": {"transfer": transfer}})):
-            event = await house.open_event(**terms)
+            event = await platform.open_event(**terms)
             for paid in (False, True):
                 body = {"category": "std", "scan_id": f"{number}{paid}", "paid": paid}
                 response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
@@ -75,10 +75,10 @@ async def test_walk_in_is_checked_in_without_a_hold():
 
 
 async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_payment():
-    async with a_house(quick()) as house:
-        await house.adopted()
-        event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
-        door = house.client(await house.new_key("door"))
+    async with running_platform(quick()) as platform:
+        await platform.adopted()
+        event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
+        door = platform.client(await platform.new_key("door"))
         path = f"/v1/events/{event}/walk-ins"
         for number, paid in enumerate((True, False, True)):
             body = {"category": "std", "scan_id": f"sale {number}", "paid": paid}
@@ -88,7 +88,7 @@ async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_paymen
             assert undone.status_code == 200, undone.text
             assert (undone.json()["seat"], undone.json()["checked_in_at"]) == (sold["seat"], None)
             assert (await door.post(path, json=body | {"undo": True})).json() == undone.json()
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [
             (row["status"], row["payment"]["paid_minor"], row["payment"]["due_minor"]) for row in rows
         ] == [("cancelled", 0, 0)] * 3
@@ -97,19 +97,19 @@ async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_paymen
 
 
 async def test_group_walk_in_is_sold_checked_in_and_undone_as_one_order():
-    async with a_house(quick()) as house:
-        await house.adopted()
-        event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 4}])
-        door = house.client(await house.new_key("door"))
+    async with running_platform(quick()) as platform:
+        await platform.adopted()
+        event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 4}])
+        door = platform.client(await platform.new_key("door"))
         path = f"/v1/events/{event}/walk-ins"
         body = {"category": "std", "scan_id": "family", "paid": True, "count": 4}
         sold = (await door.post(path, json=body)).json()
         assert sold["payment"]["due_minor"] == 0
         assert (await door.post(path, json=body)).json() == sold
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [bool(seat["checked_in_at"]) for seat in row["seats"]] == [True] * 4
         assert row["payment"]["paid_minor"] == 10000
         assert (await door.post(path, json=body | {"undo": True})).status_code == 200
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["checked_in_at"] for seat in row["seats"]] == [None] * 4
         assert (row["status"], row["payment"]["paid_minor"]) == ("cancelled", 0)

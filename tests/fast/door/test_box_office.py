@@ -6,11 +6,11 @@ from itertools import count
 
 import pytest
 
-from tests.support.console.door_payments import MANY, payment_of
-from tests.support.house import a_house
+from tests.support.console.door_payments import TWENTY_SEATS, payment_of
 from tests.support.invoices.bookings import invoices
-from tests.support.invoices.business import SELLER, invoiced
-from tests.support.restores import paused
+from tests.support.invoices.business import SELLER, request_invoice
+from tests.support.platform import running_platform
+from tests.support.restores import simulate_restore_and_pause
 from tests.support.site.conference import ACCOUNT
 from tests.support.slots import item
 from veltrix.domain.accounts.account import MoneySource
@@ -54,16 +54,16 @@ class Till:
 
 @asynccontextmanager
 async def two_tills(rules=NEWEST_RULES, **settings):
-    async with a_house(rules_version=rules) as house:
-        await house.adopted()
-        event = await house.open_event(**({"payment": {"transfer": ACCOUNT}} | MANY | settings))
-        yield house, *[Till(house.client(await house.new_key("door")), event) for _ in range(2)]
+    async with running_platform(rules_version=rules) as platform:
+        await platform.adopted()
+        event = await platform.open_event(**({"payment": {"transfer": ACCOUNT}} | TWENTY_SEATS | settings))
+        yield platform, *[Till(platform.client(await platform.new_key("door")), event) for _ in range(2)]
 
 
 async def test_summary_covers_only_the_calling_device():
     """A refund counts for the device that paid it out, and organizers see all devices."""
-    async with two_tills() as (house, till, other):
-        assert (await house.organizer.post(f"{till.path}/close")).is_success
+    async with two_tills() as (platform, till, other):
+        assert (await platform.organizer.post(f"{till.path}/close")).is_success
         family = await till.sell(3)
         await till.sell(2, "terminal")
         mistake = await till.sell(check_in=True)
@@ -71,7 +71,7 @@ async def test_summary_covers_only_the_calling_device():
         assert mistake["tickets"][0]["checked_in_at"]
         assert await other.undo(mistake) == "payment_refused"
         await till.undo(mistake)
-        assert await payment_of(house, mistake["registration"]) == ("cancelled", 0, 0)
+        assert await payment_of(platform, mistake["registration"]) == ("cancelled", 0, 0)
         await other.post("door-refunds", ticket=family["codes"][1])
         assert await till.totals() == [
             ("at_door", "payment", 4, 10000),
@@ -79,15 +79,15 @@ async def test_summary_covers_only_the_calling_device():
             ("at_door", "reversal", 1, -2500),
         ]
         assert await other.totals() == [("at_door", "payment", 1, 2500), ("at_door", "refund", 1, -2500)]
-        organizer = Till(house.client(await house.new_key("door", "read")), till.event)
+        organizer = Till(platform.client(await platform.new_key("door", "read")), till.event)
         assert len(await organizer.totals()) == 5
 
 
 async def test_sale_is_confirmed_and_paid_in_a_single_step():
     """This holds even if the event's online checkout offers only bank transfers."""
-    async with two_tills() as (house, till, _):
+    async with two_tills() as (platform, till, _):
         sale = await till.sell(paid_by="terminal")
-        order = (await house.organizer.get(f"/v1/registrations/{sale['registration']}")).json()[
+        order = (await platform.organizer.get(f"/v1/registrations/{sale['registration']}")).json()[
             "registration"
         ]
         assert (order["version"], order["status"], order["payment"]["method"]) == (1, "confirmed", "at_door")
@@ -110,13 +110,15 @@ async def test_a_reservation_is_collected_or_released_by_any_device():
 
 async def test_an_online_order_is_not_printed_undone_or_refunded():
     """The door has no access to its codes or its money."""
-    async with two_tills(payment={"at_door": True}) as (house, till, _):
-        order = (await house.register(till.event)).json()["registration"]
+    async with two_tills(payment={"at_door": True}) as (platform, till, _):
+        order = (await platform.register(till.event)).json()["registration"]
         sale = await till.read(f"door-sales/{order['id']}")
         assert (sale["codes"], await till.undo(sale)) == ([], "payment_refused")
-        await house.organizer.post(f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 2500})
+        await platform.organizer.post(
+            f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 2500}
+        )
         assert await till.post("door-refunds", ticket=order["seats"][0]["ticket"]) == "payment_refused"
-        assert await payment_of(house, order["id"]) == ("confirmed", 2500, 0)
+        assert await payment_of(platform, order["id"]) == ("confirmed", 2500, 0)
 
 
 @pytest.mark.parametrize("percent", [0, 30, 100])
@@ -124,14 +126,14 @@ async def test_an_online_order_is_not_printed_undone_or_refunded():
 async def test_each_ticket_is_refunded_once(cancelled, percent):
     """The amount follows the refund terms, or is the full price after the organizer's cancellation."""
     async with two_tills(refund_steps=[{"hours": 1, "percent": percent}] if percent else []) as (
-        house,
+        platform,
         till,
         other,
     ):
         sale = await till.sell(3, "terminal")
         if cancelled != "nothing":
             path = till.path if cancelled == "event" else f"/v1/registrations/{sale['registration']}"
-            assert (await house.organizer.post(f"{path}/cancel")).is_success
+            assert (await platform.organizer.post(f"{path}/cancel")).is_success
         refund_minor = 750 if (cancelled, percent) == ("nothing", 30) else 2500
         for code in (sale["codes"][index] for index in (1, 0, 2)):
             preview = await till.post("door-refunds", ticket=code, dry_run=True)
@@ -141,7 +143,7 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
             )
             assert results.count(preview) == 1
             assert await till.post("door-refunds", ticket=code) == "payment_refused"
-        assert (await payment_of(house, sale["registration"]))[1:] == (3 * (2500 - refund_minor), 0)
+        assert (await payment_of(platform, sale["registration"]))[1:] == (3 * (2500 - refund_minor), 0)
 
 
 @pytest.mark.parametrize("percent", [None, 30, 100])
@@ -149,10 +151,10 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
 async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(discount, percent):
     steps = [{"hours": 1, "percent": percent}] if percent else []
     settings = {"quantity_discounts": [discount], "refund_steps": steps, "returning": True}
-    async with two_tills(payment={"at_door": True}, **settings) as (house, till, _):
+    async with two_tills(payment={"at_door": True}, **settings) as (platform, till, _):
         sale, refunded_minor = await till.sell(4), 0
         body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": [{"category": "std"}] * 4}
-        online = (await house.register(till.event, body)).json()
+        online = (await platform.register(till.event, body)).json()
         order = online["registration"]
         await till.post("door-payments", registration=order["id"], amount_minor=sale["paid_minor"])
         for code, seat in zip(sale["codes"], order["seats"], strict=True):
@@ -160,8 +162,8 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
             assert await till.post("door-refunds", ticket=code) == preview
             refunded_minor += preview["cash_minor"]
             path = f"/v1/registrations/{online['link']}"
-            (await house.public.post(f"{path}/cancel", json={"seat": seat["number"]})).raise_for_status()
-            payment = (await house.public.get(path)).json()["registration"]["payment"]
+            (await platform.public.post(f"{path}/cancel", json={"seat": seat["number"]})).raise_for_status()
+            payment = (await platform.public.get(path)).json()["registration"]["payment"]
             assert refunded_minor == payment.get("refund_minor", 0)
 
 
@@ -176,23 +178,23 @@ async def test_a_return_under_rules_12_refunds_the_whole_price():
 @pytest.mark.parametrize(("rules", "reissued"), [(12, True), (13, False)])
 async def test_undoing_an_invoiced_sale_issues_only_a_credit_note(rules, reissued):
     """Rules 12 also issued an invoice with a total of zero."""
-    async with two_tills(rules) as (house, till, _):
-        (await house.organizer.put("/v1/invoice-details", json=SELLER)).raise_for_status()
+    async with two_tills(rules) as (platform, till, _):
+        (await platform.organizer.put("/v1/invoice-details", json=SELLER)).raise_for_status()
         sale = await till.sell(2, check_in=True)
-        await invoiced(house, sale["registration"])
+        await request_invoice(platform, sale["registration"])
         await till.undo(sale)
-        totals = [abs(total) for _, total in await invoices(house, sale["registration"])]
+        totals = [abs(total) for _, total in await invoices(platform, sale["registration"])]
         assert totals == [5000, 5000] + [0] * reissued
 
 
 async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
     """Another device has refunded a ticket since the cashier saw the sale."""
-    async with two_tills() as (house, till, other):
+    async with two_tills() as (platform, till, other):
         sale = await till.sell(3)
         await other.post("door-refunds", ticket=sale["codes"][0])
         for wrong_minor in 0, 2500, 7500:
             assert await till.undo(sale, paid_minor=wrong_minor) == "payment_refused"
-        assert await payment_of(house, sale["registration"]) == ("confirmed", 5000, 0)
+        assert await payment_of(platform, sale["registration"]) == ("confirmed", 5000, 0)
         assert (await till.undo(sale, paid_minor=5000))["status"] == "cancelled"
         assert await till.undo(sale, paid_minor=5000) == "payment_refused"
 
@@ -209,10 +211,10 @@ async def test_only_one_of_a_concurrent_undo_and_refund_succeeds():
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_a_restore_pauses_the_box_office_too():
     """After a restore from backup, the box office could resell the seats of lost orders."""
-    async with two_tills() as (house, till, _):
-        await paused(house, all_sales=True)
+    async with two_tills() as (platform, till, _):
+        await simulate_restore_and_pause(platform, all_sales=True)
         assert await till.sell() == "not_open"
-        await house.organizer.post("/v1/restore/resolve", json={"keep_closed": [till.event]})
+        await platform.organizer.post("/v1/restore/resolve", json={"keep_closed": [till.event]})
         assert (await till.sell())["status"] == "confirmed"
 
 

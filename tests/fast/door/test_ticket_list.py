@@ -2,7 +2,7 @@
 
 import hmac
 
-from tests.support.house import a_house, person, until
+from tests.support.platform import person, running_platform, until
 from veltrix.domain.credentials import ticket_url
 
 LISTS = [
@@ -11,7 +11,7 @@ LISTS = [
 ]
 
 
-async def scanned(client, event, scan_id, **body):
+async def post_scan(client, event, scan_id, **body):
     payload = {"scan_id": scan_id, **body}
     return await client.post(f"/v1/events/{event}/check-ins", json=payload)
 
@@ -33,46 +33,46 @@ async def tickets_after(door, event, cursor=""):
 
 
 async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
-    async with a_house() as house:
-        event = await house.open_event(check_in_lists=LISTS)
-        other = await house.open_event(title="Other party")
-        (seat,) = (await house.register(event)).json()["registration"]["seats"]
+    async with running_platform() as platform:
+        event = await platform.open_event(check_in_lists=LISTS)
+        other = await platform.open_event(title="Other party")
+        (seat,) = (await platform.register(event)).json()["registration"]["seats"]
         code = seat["ticket"]
-        door = house.client(await house.new_key("check-in"))
+        door = platform.client(await platform.new_key("check-in"))
         url = ticket_url("https://example.org", event, code)
-        first = (await scanned(door, event, "a", ticket=url, list="day-1")).json()
+        first = (await post_scan(door, event, "a", ticket=url, list="day-1")).json()
         assert [(check_in["list"], check_in["times"]) for check_in in first["check_ins"]] == [("day-1", 1)]
-        again = (await scanned(door, event, "b", ticket=code, list="day-1")).json()
+        again = (await post_scan(door, event, "b", ticket=code, list="day-1")).json()
         assert (again["refusal"], again["checked_in"]["time"]) == (
             "already_checked_in",
             first["checked_in_at"],
         )
-        assert (await scanned(door, event, "c", ticket=code, list="vip")).json()["refusal"] == "not_on_list"
-        unknown = (await scanned(door, event, "d", ticket=code, list="day-3")).json()
+        assert (await post_scan(door, event, "c", ticket=code, list="vip")).json()["refusal"] == "not_on_list"
+        unknown = (await post_scan(door, event, "d", ticket=code, list="day-3")).json()
         assert unknown["errors"][0]["field"] == "/list"
         for text in (code, url):
-            foreign = (await scanned(door, other, "e", ticket=text)).json()
+            foreign = (await post_scan(door, other, "e", ticket=text)).json()
             assert foreign["other_event"] == {"id": event, "title": "Party"}
-        assert (await scanned(door, event, "f", seat=seat["number"], holder=1)).status_code == 403
+        assert (await post_scan(door, event, "f", seat=seat["number"], holder=1)).status_code == 403
 
 
 async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
     """Devices recognize a ticket by a keyed hash of its code, and fetch changes incrementally."""
-    async with a_house() as house:
-        event = await house.open_event(payment={"at_door": True})
-        (seat,) = (await house.register(event)).json()["registration"]["seats"]
-        door = house.client(await house.new_key("door"))
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True})
+        (seat,) = (await platform.register(event)).json()["registration"]["seats"]
+        door = platform.client(await platform.new_key("door"))
         tickets, cursor, key = await tickets_after(door, event)
         ticket = tickets[seat["number"]]
         assert (ticket["name"], ticket["status"], ticket["due_minor"]) == ("Ada", "valid", 2500)
         expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
         assert ticket["code"] == expected
         assert "example.org" not in str(tickets) and seat["ticket"] not in str(tickets)
-        number, link = seat["number"], (await house.register(event, person("Eve"))).json()["link"]
-        await scanned(door, event, "a", seat=number, holder=1)
-        await house.public.post(f"/v1/registrations/{link}/cancel", json={})
-        board = house.service.features.door_lists._by_event[event]
-        await until(lambda: board.last == house.ledger._tables.partitions[0].head.next_seq - 1)
+        number, link = seat["number"], (await platform.register(event, person("Eve"))).json()["link"]
+        await post_scan(door, event, "a", seat=number, holder=1)
+        await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
+        board = platform.service.features.door_lists._by_event[event]
+        await until(lambda: board.last == platform.ledger._tables.partitions[0].head.next_seq - 1)
         changed, cursor, _ = await tickets_after(door, event, cursor)
         assert changed[number]["checked_in_at"]
         assert sorted(row["status"] for row in changed.values()) == ["cancelled", "valid"]
@@ -80,15 +80,17 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
 
 
 async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
-    async with a_house() as house:
-        event = await house.open_event()
-        door = house.client(await house.new_key("door"))
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        door = platform.client(await platform.new_key("door"))
         _, cursor, _ = await tickets_after(door, event)
-        await house.register(event)
-        house.service.features.door_lists.reset_partition(0)
+        await platform.register(event)
+        platform.service.features.door_lists.reset_partition(0)
         changed, next_cursor, _ = await tickets_after(door, event, cursor)
         assert [ticket["name"] for ticket in changed.values()] == ["Ada"]
-        erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        erased = await platform.organizer.post(
+            f"/v1/events/{event}/erasures", json={"email": "ada@example.org"}
+        )
         assert erased.status_code == 200, erased.text
-        house.service.features.door_lists.reset_partition(0)
+        platform.service.features.door_lists.reset_partition(0)
         assert (await tickets_after(door, event, next_cursor))[0] is None

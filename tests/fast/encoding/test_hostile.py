@@ -24,17 +24,17 @@ from veltrix.encoding.wire import (
     encode_fact,
 )
 
-DEEP = b"[" * 50_000
+DEEPLY_NESTED = b"[" * 50_000
 INT_MAX = 2**53 - 1
 
-anything = st.recursive(
+json_values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=20),
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=8), inner, max_size=4),
     max_leaves=10,
 )
 
 
-def command_value(kind: str = "register") -> dict[str, Any]:
+def command_json(kind: str = "register") -> dict[str, Any]:
     """Return the sample command of this kind as a JSON object."""
     value: dict[str, Any] = json.loads(encode_command(ENVELOPES[kind]))
     return value
@@ -51,9 +51,9 @@ def refusal_of(value: object) -> Refusal:
 @given(st.binary(max_size=300))
 @example(b"")
 @example(b"\xff\xfe")
-@example(DEEP)
-@example(b'{"v":' + DEEP)
-@example(b'{"v":1,"kind":"register","body":' + DEEP)
+@example(DEEPLY_NESTED)
+@example(b'{"v":' + DEEPLY_NESTED)
+@example(b'{"v":1,"kind":"register","body":' + DEEPLY_NESTED)
 @example(b"NaN")
 @example(b"\x00")
 def test_random_bytes_raise_wire_error(raw: bytes):
@@ -64,7 +64,7 @@ def test_random_bytes_raise_wire_error(raw: bytes):
 
 @given(kind=st.sampled_from(list(KINDS)), data=st.data())
 def test_corrupted_command_is_rejected_or_round_trips(kind: str, data: st.DataObject):
-    raw = damaged(encode_command(ENVELOPES[kind]), data)
+    raw = corrupt(encode_command(ENVELOPES[kind]), data)
     try:
         decoded = decode_command(raw)
     except WireError as error:
@@ -75,7 +75,7 @@ def test_corrupted_command_is_rejected_or_round_trips(kind: str, data: st.DataOb
 
 @given(kind=st.sampled_from(FactKind), data=st.data())
 def test_corrupted_fact_is_rejected_or_round_trips(kind: FactKind, data: st.DataObject):
-    raw = damaged(encode_fact(FACTS[kind]), data)
+    raw = corrupt(encode_fact(FACTS[kind]), data)
     try:
         decoded = decode_fact(raw)
     except WireError as error:
@@ -84,18 +84,18 @@ def test_corrupted_fact_is_rejected_or_round_trips(kind: FactKind, data: st.Data
         assert decode_fact(encode_fact(decoded)) == decoded
 
 
-def damaged(raw: bytes, data: st.DataObject) -> bytes:
+def corrupt(raw: bytes, data: st.DataObject) -> bytes:
     """Return the bytes with a random slice replaced."""
     start = data.draw(st.integers(0, len(raw)))
     end = data.draw(st.integers(start, min(len(raw), start + 20)))
     return raw[:start] + data.draw(st.binary(max_size=8)) + raw[end:]
 
 
-@given(kind=st.sampled_from(list(KINDS)), replacement=anything, data=st.data())
+@given(kind=st.sampled_from(list(KINDS)), replacement=json_values, data=st.data())
 def test_arbitrary_json_in_any_field_raises_nothing_but_wire_error(
     kind: str, replacement: Any, data: st.DataObject
 ):
-    value = command_value(kind)
+    value = command_json(kind)
     inner = data.draw(st.sampled_from([value, value["body"] or value]))
     inner[data.draw(st.sampled_from(sorted(inner)))] = replacement
     with suppress(WireError):
@@ -132,10 +132,10 @@ def test_invalid_envelope_is_refused_as_unknown_version_or_malformed(
     change: dict[str, Any], refusal: Refusal
 ):
     """An unknown version or kind takes precedence over all other errors."""
-    assert refusal_of({**command_value(), **change}) is refusal
+    assert refusal_of({**command_json(), **change}) is refusal
 
 
-NUMBERS = [
+INTEGER_FIELDS = [
     ("mark_restored", "restored_ms"),
     ("mark_restored", "skip_seats"),
     ("register", "form_version"),
@@ -165,10 +165,10 @@ NUMBERS = [
 ]
 
 
-@pytest.mark.parametrize(("kind", "field"), NUMBERS, ids=str)
+@pytest.mark.parametrize(("kind", "field"), INTEGER_FIELDS, ids=str)
 def test_integer_beyond_53_bits_is_malformed(kind: str, field: str):
     """Other JSON parsers cannot represent larger integers exactly."""
-    value = command_value(kind)
+    value = command_json(kind)
     for number in (0, INT_MAX, -INT_MAX):
         value["body"][field] = number
         assert getattr(decode_command(json.dumps(value).encode()).body, field) == number
@@ -181,13 +181,13 @@ def test_integer_field_list_is_complete():
     integer_fields = {
         (kind, field)
         for kind in KINDS
-        for field, value in command_value(kind)["body"].items()
+        for field, value in command_json(kind)["body"].items()
         if isinstance(value, int) and not isinstance(value, bool)
     }
-    assert integer_fields == set(NUMBERS)
+    assert integer_fields == set(INTEGER_FIELDS)
 
 
-BOX = {"key_id": "key_1", "command": "cmd_1", "form_version": 1, "sealed": ""}
+ENCRYPTED_PAYLOAD = {"key_id": "key_1", "command": "cmd_1", "form_version": 1, "sealed": ""}
 CHECKED_WHEN_READ = ("status", "id", "kind", "actor", "source", "sealed")
 """Fields exempt from the length check: they have a fixed format, or only the record size limits them."""
 
@@ -196,7 +196,7 @@ CHECKED_WHEN_READ = ("status", "id", "kind", "actor", "source", "sealed")
 def test_every_text_of_a_command_is_bounded(kind: str):
     """An overlong text still decodes, because old logs may contain one, but is reported as invalid."""
     assert describe_invalid_value(ENVELOPES[kind]) == ""
-    value = command_value(kind)
+    value = command_json(kind)
     max_chars = limits.COMMAND_TEXT_MAX_CHARS
     for inner, prefix in ((value, ""), (value["body"], "body."), (value["body"].get("box", {}), "body.box.")):
         for name, text in list(inner.items()):
@@ -217,8 +217,12 @@ def test_every_text_of_a_command_is_bounded(kind: str):
     [
         ("register", {"categories": ["std", "x" * 501]}, "body.categories"),
         ("register", {"addons": [{"seat": 0, "category": "x" * 501}]}, "body.addons"),
-        ("register", {"guests": [None, {"person": "x" * 501, "box": BOX}]}, "body.guests"),
-        ("register", {"guests": [{"person": "x", "box": BOX | {"key_id": "x" * 501}}]}, "body.guests"),
+        ("register", {"guests": [None, {"person": "x" * 501, "box": ENCRYPTED_PAYLOAD}]}, "body.guests"),
+        (
+            "register",
+            {"guests": [{"person": "x", "box": ENCRYPTED_PAYLOAD | {"key_id": "x" * 501}}]},
+            "body.guests",
+        ),
         ("check_in", {"scanned_at_ms": -1}, "body.scanned_at_ms"),
         ("correct_time", {"ledger_ms": limits.CLOCK_MAX_MS + 1}, "a clock shows"),
     ],
@@ -227,14 +231,14 @@ def test_every_text_of_a_command_is_bounded(kind: str):
 def test_overlong_nested_texts_and_impossible_times_are_reported(
     kind: str, change: dict[str, Any], expected_prefix: str
 ):
-    value = command_value(kind)
+    value = command_json(kind)
     value["body"].update(change)
     assert describe_invalid_value(decode_command(json.dumps(value).encode())).startswith(expected_prefix)
 
 
 @pytest.mark.parametrize("path", ["pools.0.capacity", "categories.1.window.opens_ms", "form.version"])
 def test_numbers_inside_a_specification_are_bounded_too(path: str):
-    value = command_value("create_event")
+    value = command_json("create_event")
     *parents, last = path.split(".")
     inner = value["body"]["spec"]
     for step in parents:
@@ -253,7 +257,7 @@ def test_numbers_inside_a_specification_are_bounded_too(path: str):
 )
 def test_a_text_with_a_nul_is_malformed(person: str, refused: bool):
     """Some stores cannot hold NUL. A text that only spells out its escape sequence is valid."""
-    value = command_value()
+    value = command_json()
     value["body"]["person"] = person
     raw = json.dumps(value).encode()
     if refused:

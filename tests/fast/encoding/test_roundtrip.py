@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET, Struct, UnsetType
 
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import Partition
+from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from veltrix.domain.commands import KINDS, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import EventSpec, Text
@@ -34,7 +34,7 @@ from veltrix.encoding.wire import (
 
 numbers = st.integers(-NUMBER_MAX, NUMBER_MAX)
 texts = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=12)
-PLAIN: dict[Any, st.SearchStrategy[Any]] = {
+PRIMITIVE_STRATEGIES: dict[Any, st.SearchStrategy[Any]] = {
     int: numbers,
     float: st.floats(allow_nan=False, allow_infinity=False),
     str: texts,
@@ -48,8 +48,8 @@ PLAIN: dict[Any, st.SearchStrategy[Any]] = {
 @cache
 def values_of(hint: Any) -> st.SearchStrategy[Any]:
     """Return a strategy for any value of the annotated type, whether valid in the domain or not."""
-    if hint in PLAIN:
-        return PLAIN[hint]
+    if hint in PRIMITIVE_STRATEGIES:
+        return PRIMITIVE_STRATEGIES[hint]
     origin, arguments = get_origin(hint), get_args(hint)
     if origin in (Union, UnionType):
         return st.one_of(*map(values_of, arguments))
@@ -70,7 +70,7 @@ def values_of(hint: Any) -> st.SearchStrategy[Any]:
     )
 
 
-identities = st.integers().map(lambda seed: command_id([str(seed)]))
+command_ids = st.integers().map(lambda seed: command_id([str(seed)]))
 
 
 @settings(max_examples=settings().max_examples * 4)
@@ -78,7 +78,7 @@ identities = st.integers().map(lambda seed: command_id([str(seed)]))
 def test_any_command_round_trips(kind: str, data: st.DataObject):
     hints = get_type_hints(Envelope) | {"body": KINDS[kind]}
     drawn = {name: data.draw(values_of(hint), name) for name, hint in hints.items() if name != "id"}
-    envelope = Envelope(id=data.draw(identities), **drawn)
+    envelope = Envelope(id=data.draw(command_ids), **drawn)
     raw = encode_command(envelope)
     assert decode_command(raw) == envelope
     assert encode_command(decode_command(raw)) == raw
@@ -90,7 +90,7 @@ def test_any_fact_round_trips(kind: FactKind, data: st.DataObject):
     fact = Fact(kind, **{name: data.draw(values_of(hint), name) for name, hint in hints.items()})
     position = data.draw(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62), st.integers(0, 2**62)))
     log_time_ms = data.draw(st.integers(0, 253_402_300_799_999))
-    numbered = NumberedFact(*position, data.draw(identities), log_time_ms, data.draw(texts), fact)
+    numbered = NumberedFact(*position, data.draw(command_ids), log_time_ms, data.draw(texts), fact)
     raw = encode_fact(numbered)
     assert decode_fact(raw) == numbered
     assert encode_fact(decode_fact(raw)) == raw
@@ -121,7 +121,7 @@ def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
     created = partition.judge(
         partition.envelope(CreateEvent(any_spec(random, "conf", NEWEST_RULES), "key_hash"))
     )
-    asker = Asker(partition, [created.decision.event])
+    asker = CommandGenerator(partition, [created.decision.event])
     judgements = [created, partition.ask(OpenEvent(), created.decision.event)]
     for _ in range(20):
         envelope = asker.envelope(any_intent(random, NEWEST_RULES))

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.domain.partition import category, event_spec, under_rules
-from tests.support.house import a_house, notices_of, person
 from tests.support.payments.shop import eventually
+from tests.support.platform import notices_of, person, running_platform
 from tests.support.slots import EVENING
 from veltrix.domain.commands import Actor, CancelDay, ExpireHold, RecordPayment
 from veltrix.domain.events.event import BankTransfer, Day, PaymentTerms
@@ -30,19 +30,19 @@ FESTIVAL = EVENING | {
 }
 
 
-async def order(house, event, name, *categories, addons=()):
+async def place_order(platform, event, name, *categories, addons=()):
     seats = [{"category": key, "addons": addons} for key in categories]
-    response = await house.register(event, person(name) | {"seats": seats})
+    response = await platform.register(event, person(name) | {"seats": seats})
     assert response.is_success, response.text
     return response.json()["registration"]
 
 
-async def orders_once(house, event, *statuses):
+async def wait_for_orders(platform, event, *statuses):
     """Wait until the event's orders have these statuses, and return them."""
     rows = []
 
     async def have_statuses():
-        rows[:] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        rows[:] = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         return tuple(row["status"] for row in rows) == statuses
 
     await eventually(have_statuses)
@@ -50,32 +50,32 @@ async def orders_once(house, event, *statuses):
 
 
 async def test_cancelling_a_sold_out_day_makes_all_day_tickets_available_again():
-    async with a_house() as house:
-        event = await house.open_event(**FESTIVAL)
-        await order(house, event, "Ada", "pass", "pass", "pass")
-        assert (await order(house, event, "Bo", "pass"))["status"] == "waitlisted"
-        await house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={})
-        await orders_once(house, event, "held", "held")
-        assert (await order(house, event, "Cy", "pass"))["status"] == "held"
+    async with running_platform() as platform:
+        event = await platform.open_event(**FESTIVAL)
+        await place_order(platform, event, "Ada", "pass", "pass", "pass")
+        assert (await place_order(platform, event, "Bo", "pass"))["status"] == "waitlisted"
+        await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={})
+        await wait_for_orders(platform, event, "held", "held")
+        assert (await place_order(platform, event, "Cy", "pass"))["status"] == "held"
 
 
 @pytest.mark.parametrize(("refund", "amount"), [(True, "refund_minor"), (False, "undecided_minor")])
 async def test_tickets_without_another_day_are_cancelled(refund, amount):
     """Paid, unpaid and waitlisted tickets are all cancelled, and none is confirmed or promoted meanwhile."""
-    async with a_house() as house:
-        event = await house.open_event(**FESTIVAL)
-        ada = await order(house, event, "Ada", "sun", addons=["meal"])
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 3500})
-        await order(house, event, "Bo", "sun", "sat")
-        await order(house, event, "Cy", "sun")
-        assert (await order(house, event, "Di", "sun"))["status"] == "waitlisted"
-        before, path = await notices_of(house), f"/v1/events/{event}/days/day-2"
-        assert (await house.organizer.get(f"{path}/impact")).json()["refund_minor"] == 3500
-        await house.organizer.post(f"{path}/cancel", json={"refund": refund})
-        rows = await orders_once(house, event, "cancelled", "held", "cancelled", "cancelled")
+    async with running_platform() as platform:
+        event = await platform.open_event(**FESTIVAL)
+        ada = await place_order(platform, event, "Ada", "sun", addons=["meal"])
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 3500})
+        await place_order(platform, event, "Bo", "sun", "sat")
+        await place_order(platform, event, "Cy", "sun")
+        assert (await place_order(platform, event, "Di", "sun"))["status"] == "waitlisted"
+        before, path = await notices_of(platform), f"/v1/events/{event}/days/day-2"
+        assert (await platform.organizer.get(f"{path}/impact")).json()["refund_minor"] == 3500
+        await platform.organizer.post(f"{path}/cancel", json={"refund": refund})
+        rows = await wait_for_orders(platform, event, "cancelled", "held", "cancelled", "cancelled")
         assert rows[0]["payment"][amount] == 3500
         assert [row["payment"]["due_minor"] for row in rows[1:]] == [3000, 0, 0]
-        assert set(await notices_of(house) - before) - {NoticeKind.DAY_CANCELLED} == {
+        assert set(await notices_of(platform) - before) - {NoticeKind.DAY_CANCELLED} == {
             NoticeKind.CANCELLED,
             NoticeKind.SEAT_CANCELLED,
         }
@@ -105,15 +105,15 @@ async def test_the_impact_of_a_day_names_its_time_slots_separately():
         for day, key in ((1, "fiddle"), (2, "banjo"))
     ]
     addons = [{"category": "workshop", "slot": slot} for slot in ("fiddle/1", "banjo/1")]
-    async with a_console() as (house, _, sign_in):
-        await house.adopted()
-        event = await house.open_event(
+    async with running_console() as (platform, _, sign_in):
+        await platform.adopted()
+        event = await platform.open_event(
             **FESTIVAL | {"categories": [*FESTIVAL["categories"], workshop], "programme": programme}
         )
         body = person("Ada") | {"seats": [{"category": "pass", "timed_addons": addons}]}
-        ada = (await house.register(event, body)).json()["registration"]
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 7000})
-        impact = (await house.organizer.get(f"/v1/events/{event}/days/day-2/impact")).json()
+        ada = (await platform.register(event, body)).json()["registration"]
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 7000})
+        impact = (await platform.organizer.get(f"/v1/events/{event}/days/day-2/impact")).json()
         dialog = await (await sign_in()).open(f"/console/events/{event}/days/day-2/cancel")
     assert (impact["refund_minor"], impact["slots_refund_minor"]) == (2500, 1000)
     assert dialog.index("€10") < dialog.index('name="refund"') < dialog.index("€25 for 1 order")

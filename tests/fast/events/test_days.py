@@ -9,10 +9,10 @@ import icalendar
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import EVENT, a_house, person, strong_key
 from tests.support.invoices import business
-from tests.support.payments.refunds import BO, give_back, paid, refund_recorded
-from tests.support.payments.shop import a_shop, bought, eventually
+from tests.support.payments.refunds import BO, buy_online, cancel_as_attendee, wait_for_recorded_refund
+from tests.support.payments.shop import create_held_order, eventually, online_shop
+from tests.support.platform import EVENT, person, running_platform, strong_key
 from veltrix.domain.notices import addressees, buyer_notices
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.texts import texts
@@ -26,7 +26,7 @@ COURSE = {
     "pools": [{"key": "main", "capacity": 12}],
     "categories": [{"key": "std", "price": {"amount_minor": 18_000}}],
 }
-CODES = (
+FAULT_CODES = (
     "days_in_series", "day_order", "day_overlap", "ends_before_start", "day_twice", "skipped_time",
     "follows_days", "day_cancelled_fixed", "many_days", "no_rule", "day_missing", "day_refund_decided",
     "no_local_time", "no_time_zone", "missing",
@@ -38,7 +38,7 @@ def evening(date, starts="18:00", ends="20:00", **fields):
     return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **fields}
 
 
-def set_clock(house, date):
+def set_clock(platform, date):
     now_ms = round(datetime.fromisoformat(f"2031-{date}T12:00Z").timestamp() * 1000)
     wall_clock.freeze(now_ms)
 
@@ -51,29 +51,35 @@ def faults(response):
 def _code_of(error):
     """Return the fault code whose English message matches the error."""
     messages = texts("en", "faults")
-    patterns = {code: re.sub(r"\\\{.*?\\\}", ".*", re.escape(messages[code]["fault"])) for code in CODES}
-    return next(code for code in CODES if re.search(patterns[code], " ".join(error.values())))
+    patterns = {
+        code: re.sub(r"\\\{.*?\\\}", ".*", re.escape(messages[code]["fault"])) for code in FAULT_CODES
+    }
+    return next(code for code in FAULT_CODES if re.search(patterns[code], " ".join(error.values())))
 
 
-async def change_day(house, event, key, action, body, **headers):
-    return await house.organizer.post(f"/v1/events/{event}/days/{key}/{action}", json=body, headers=headers)
+async def change_day(platform, event, key, action, body, **headers):
+    return await platform.organizer.post(
+        f"/v1/events/{event}/days/{key}/{action}", json=body, headers=headers
+    )
 
 
-async def jobs_done(house):
+async def wait_for_jobs(platform):
     async def are_done():
-        return all(job["status"] == "done" for job in (await house.organizer.get("/v1/jobs")).json()["items"])
+        return all(
+            job["status"] == "done" for job in (await platform.organizer.get("/v1/jobs")).json()["items"]
+        )
 
     await eventually(are_done)
 
 
-async def balance(house, registration):
-    response = await house.organizer.get(f"/v1/registrations/{registration}")
+async def balance(platform, registration):
+    response = await platform.organizer.get(f"/v1/registrations/{registration}")
     payment = response.json()["registration"]["payment"]
     return payment["total_minor"], payment["paid_minor"]
 
 
-async def notices_since_cancellation(house):
-    facts = [numbered.fact for numbered in await house.ledger.facts(0, 0, 1_000)]
+async def notices_since_cancellation(platform):
+    facts = [numbered.fact for numbered in await platform.ledger.facts(0, 0, 1_000)]
     facts = facts[[fact.kind for fact in facts].index("event.day_cancelled") :]
     holders = [addressee.kind for fact in facts for addressee in addressees(fact)]
     return holders, [notice.kind for fact in facts for notice in buyer_notices(fact)]
@@ -81,22 +87,24 @@ async def notices_since_cancellation(house):
 
 async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
     """The days cross a daylight saving change. A copy of the event has shifted days."""
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         body = WITHOUT_TIMES | {"days": RULE | {"without": ["2031-03-20"]}}
-        event = (await house.organizer.post("/v1/events", json=body)).json()
+        event = (await platform.organizer.post("/v1/events", json=body)).json()
         assert [day["key"] for day in event["days"]] == [f"day-{number}" for number in range(1, 8)]
         assert event["days"][1] == evening("03-27", key="day-2", cancelled=False)
         assert (event["start_time"], event["end_time"]) == (
             "2031-03-13T18:00:00+01:00",
             "2031-05-01T20:00:00+02:00",
         )
-        await change_day(house, event["id"], "day-1", "cancel", {})
-        event = (await house.organizer.get(f"/v1/events/{event['id']}")).json()
+        await change_day(platform, event["id"], "day-1", "cancel", {})
+        event = (await platform.organizer.get(f"/v1/events/{event['id']}")).json()
         body = shift_event(copy_request_body(event), timedelta(days=7)) | {"slug": "again"}
-        copy = (await house.organizer.post("/v1/events", json=body)).json()
+        copy = (await platform.organizer.post("/v1/events", json=body)).json()
         assert (len(copy["days"]), copy["starts_at"]) == (6, "2031-04-03T18:00")
-        series = await house.organizer.post("/v1/series", json={"event": copy["id"], "rule": "FREQ=YEARLY"})
+        series = await platform.organizer.post(
+            "/v1/series", json={"event": copy["id"], "rule": "FREQ=YEARLY"}
+        )
         assert faults(series) == [("/event", "days_in_series")]
 
 
@@ -122,59 +130,59 @@ async def test_invalid_days_report_the_field_and_the_fault():
         ({"days": RULE | {"starts_at": "soon"}}, "/days/starts_at", "no_local_time"),
         ({"days": RULE | {"ends_at": "2031-03-21T20:00"}}, "/days/rule", "day_overlap"),
     ]
-    async with a_house() as house:
+    async with running_platform() as platform:
         for changes, pointer, code in cases:
-            response = await house.organizer.post("/v1/events", json=WITHOUT_TIMES | changes)
+            response = await platform.organizer.post("/v1/events", json=WITHOUT_TIMES | changes)
             assert faults(response)[0] == (pointer, code), changes
 
 
 async def test_days_need_the_current_rules():
     """Release 0.7.0 (rules 10) would drop the days."""
-    async with a_house(rules_version=10) as house:
-        await house.adopted()
-        response = await house.organizer.post("/v1/events", json=EVENT | COURSE)
+    async with running_platform(rules_version=10) as platform:
+        await platform.adopted()
+        response = await platform.organizer.post("/v1/events", json=EVENT | COURSE)
         assert response.json()["type"].endswith("upgrade_in_progress")
 
 
 async def test_day_can_be_removed_only_before_anyone_registers():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**COURSE)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**COURSE)
         path = f"/v1/events/{event}"
-        shorter = await house.organizer.patch(path, json={"days": RULE | {"rule": "FREQ=WEEKLY;COUNT=3"}})
+        shorter = await platform.organizer.patch(path, json={"days": RULE | {"rule": "FREQ=WEEKLY;COUNT=3"}})
         assert shorter.json()["ends_at"] == "2031-03-27T20:00"
-        await house.register(event)
-        await change_day(house, event, "day-2", "cancel", {})
-        days = (await house.organizer.patch(path, json={"venue": "Studio"})).json()["days"]
+        await platform.register(event)
+        await change_day(platform, event, "day-2", "cancel", {})
+        days = (await platform.organizer.patch(path, json={"venue": "Studio"})).json()["days"]
         assert [day["cancelled"] for day in days] == [False, True, False]
-        assert faults(await house.organizer.patch(path, json={"days": days[:2]})) == [
+        assert faults(await platform.organizer.patch(path, json={"days": days[:2]})) == [
             ("/days", "day_missing")
         ]
-        longer = await house.organizer.patch(path, json={"days": [evening("03-06"), *days]})
+        longer = await platform.organizer.patch(path, json={"days": [evening("03-06"), *days]})
         assert [day["key"] for day in longer.json()["days"]] == ["day-4", "day-1", "day-2", "day-3"]
 
 
 async def test_moving_and_cancelling_change_the_span_and_the_feed():
     """A day keeps its UID, and a changed start lets buyers withdraw."""
-    async with a_shop(**COURSE) as (house, _, event):
-        await bought(house, event)
+    async with online_shop(**COURSE) as (platform, _, event):
+        await create_held_order(platform, event)
 
         async def feed():
-            text = (await house.public.get(f"/e/{event}/calendar.ics")).text
+            text = (await platform.public.get(f"/e/{event}/calendar.ics")).text
             return {str(entry["uid"]): entry for entry in icalendar.Calendar.from_ical(text).events}
 
         before = await feed()
-        overlap = await change_day(house, event, "day-2", "move", evening("03-27", "19:00", "21:00"))
+        overlap = await change_day(platform, event, "day-2", "move", evening("03-27", "19:00", "21:00"))
         assert faults(overlap) == [("/starts_at", "day_overlap")]
         assert "2031-03-27T" not in overlap.text
-        assert (await change_day(house, event, "day-9", "cancel", {})).status_code == 404
-        moved = (await change_day(house, event, "day-2", "move", evening("05-08"))).json()
+        assert (await change_day(platform, event, "day-9", "cancel", {})).status_code == 404
+        moved = (await change_day(platform, event, "day-2", "move", evening("05-08"))).json()
         assert (moved["days"][-1]["key"], moved["ends_at"]) == ("day-2", "2031-05-08T20:00")
         assert moved["full_refund_until"] is None
-        cancelled = (await change_day(house, event, "day-1", "cancel", {})).json()
+        cancelled = (await change_day(platform, event, "day-1", "cancel", {})).json()
         assert cancelled["starts_at"] == "2031-03-27T18:00"
         assert cancelled["full_refund_until"]
-        late = await change_day(house, event, "day-1", "cancel", {"refund": True})
+        late = await change_day(platform, event, "day-1", "cancel", {"refund": True})
         assert faults(late) == [("/refund", "day_refund_decided")]
         after, uid = await feed(), f"{event}.day-2"
         assert after.keys() == before.keys()
@@ -185,37 +193,37 @@ async def test_moving_and_cancelling_change_the_span_and_the_feed():
 
 async def test_attendance_is_listed_and_exported_by_day():
     """A scan without a list counts for the current day. Attendees stay listed after cancelling."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**COURSE)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**COURSE)
         path = f"/v1/events/{event}"
-        registration = (await house.register(event)).json()["registration"]
+        registration = (await platform.register(event)).json()["registration"]
         ticket = registration["seats"][0]["ticket"]
-        await house.register(event, person("Bo"))
+        await platform.register(event, person("Bo"))
 
         async def scan(**fields):
             body = {"ticket": ticket, "scan_id": strong_key(), **fields}
-            response = await house.organizer.post(f"{path}/check-ins", json=body)
+            response = await platform.organizer.post(f"{path}/check-ins", json=body)
             return "admitted" if response.is_success else response.json()["refusal"]
 
         assert await scan() == "list_not_open"
-        set_clock(house, "03-13")
+        set_clock(platform, "03-13")
         assert [await scan(), await scan(), await scan(list="day-2")] == [
             "admitted", "already_checked_in", "list_not_open",
         ]  # fmt: skip
-        await change_day(house, event, "day-1", "move", evening("05-08"))
-        set_clock(house, "03-20")
+        await change_day(platform, event, "day-1", "move", evening("05-08"))
+        set_clock(platform, "03-20")
         assert await scan() == "admitted"
-        first = (await house.organizer.get(f"{path}/attendance", params={"limit": 1})).json()
+        first = (await platform.organizer.get(f"{path}/attendance", params={"limit": 1})).json()
         assert [(row["name"], [*row["days"]]) for row in first["items"]] == [("Ada", ["day-1", "day-2"])]
         second = (
-            await house.organizer.get(f"{path}/attendance", params={"cursor": first["next_cursor"]})
+            await platform.organizer.get(f"{path}/attendance", params={"cursor": first["next_cursor"]})
         ).json()
         assert ([(row["name"], row["days"]) for row in second["items"]], second["next_cursor"]) == (
             [("Bo", {})],
             None,
         )
-        export = await house.organizer.get(f"{path}/export", params={"by": "seat", "format": "csv"})
+        export = await platform.organizer.get(f"{path}/export", params={"by": "seat", "format": "csv"})
         ada, bo = csv.DictReader(io.StringIO(export.text))
         assert (ada["days.day-2"], ada["days.day-3"], bo["days.day-2"]) == (
             first["items"][0]["days"]["day-2"],
@@ -224,81 +232,85 @@ async def test_attendance_is_listed_and_exported_by_day():
         )
         for file_format in "xlsx", "readable":
             assert (
-                await house.organizer.get(f"{path}/export", params={"by": "seat", "format": file_format})
+                await platform.organizer.get(f"{path}/export", params={"by": "seat", "format": file_format})
             ).is_success
         for row in first["items"] + second["items"]:
-            await house.organizer.post(f"/v1/registrations/{row['registration']}/cancel", json={})
-        rows = (await house.organizer.get(f"{path}/attendance")).json()["items"]
+            await platform.organizer.post(f"/v1/registrations/{row['registration']}/cancel", json={})
+        rows = (await platform.organizer.get(f"{path}/attendance")).json()["items"]
         assert [(row["name"], row["cancelled"]) for row in rows] == [("Ada", True)]
 
 
 async def test_a_bulk_check_in_counts_for_the_current_day():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**COURSE)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**COURSE)
         path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
-        await house.register(event)
-        set_clock(house, "03-13")
-        await house.organizer.post(f"{path}/actions", json=check_in)
-        await jobs_done(house)
-        await change_day(house, event, "day-1", "cancel", {})
-        set_clock(house, "03-20")
-        await house.organizer.post(f"{path}/actions", json=check_in)
-        await jobs_done(house)
-        (row,) = (await house.organizer.get(f"{path}/attendance")).json()["items"]
+        await platform.register(event)
+        set_clock(platform, "03-13")
+        await platform.organizer.post(f"{path}/actions", json=check_in)
+        await wait_for_jobs(platform)
+        await change_day(platform, event, "day-1", "cancel", {})
+        set_clock(platform, "03-20")
+        await platform.organizer.post(f"{path}/actions", json=check_in)
+        await wait_for_jobs(platform)
+        (row,) = (await platform.organizer.get(f"{path}/attendance")).json()["items"]
         assert [*row["days"]] == ["day-1", "day-2"]
 
 
 async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
     """Unpaid orders owe less, later buyers pay the price, and a cancellation refunds only the rest."""
-    async with a_shop(**COURSE, refund_steps=[{"hours": 24, "percent": 100}]) as (house, provider, event):
-        ada, link, payment = await paid(house, provider, event, "Ada", 2)
-        bo, _ = await bought(house, event, "Bo")
-        impact = (await house.organizer.get(f"/v1/events/{event}/days/day-3/impact")).json()
+    async with online_shop(**COURSE, refund_steps=[{"hours": 24, "percent": 100}]) as (
+        platform,
+        provider,
+        event,
+    ):
+        ada, link, payment = await buy_online(platform, provider, event, "Ada", 2)
+        bo, _ = await create_held_order(platform, event, "Bo")
+        impact = (await platform.organizer.get(f"/v1/events/{event}/days/day-3/impact")).json()
         assert impact == {
             "people": 2, "currency": "EUR", "refund_minor": 4_500, "refunded_registrations": 1,
             "waived_minor": 2_250, "paid_elsewhere": 0, "slots_refund_minor": 0,
         }  # fmt: skip
         for _ in range(2):
-            assert (await change_day(house, event, "day-3", "cancel", {"refund": True})).status_code == 200
-        await jobs_done(house)
-        await refund_recorded(house, provider, payment, 4_500)
-        assert await notices_since_cancellation(house) == (["day_cancelled"] * 2, [])
-        cy, _ = await bought(house, event, "Cy")
+            assert (await change_day(platform, event, "day-3", "cancel", {"refund": True})).status_code == 200
+        await wait_for_jobs(platform)
+        await wait_for_recorded_refund(platform, provider, payment, 4_500)
+        assert await notices_since_cancellation(platform) == (["day_cancelled"] * 2, [])
+        cy, _ = await create_held_order(platform, event, "Cy")
         for key in "day-3", "day-4":
-            await change_day(house, event, key, "cancel", {"refund": True})
-        await jobs_done(house)
-        await refund_recorded(house, provider, payment, 9_000)
-        assert [await balance(house, buyer) for buyer in (ada, bo, cy)] == [
+            await change_day(platform, event, key, "cancel", {"refund": True})
+        await wait_for_jobs(platform)
+        await wait_for_recorded_refund(platform, provider, payment, 9_000)
+        assert [await balance(platform, buyer) for buyer in (ada, bo, cy)] == [
             (27_000, 27_000),
             (13_500, 0),
             (15_428, 0),
         ]
-        assert (await give_back(house, link)).is_success
-        await refund_recorded(house, provider, payment, 36_000)
-        assert (await notices_since_cancellation(house))[0][-2:] == ["cancelled", "refunded"]
+        assert (await cancel_as_attendee(platform, link)).is_success
+        await wait_for_recorded_refund(platform, provider, payment, 36_000)
+        assert (await notices_since_cancellation(platform))[0][-2:] == ["cancelled", "refunded"]
 
 
 async def test_day_refund_for_a_transferred_ticket_goes_to_its_payer_once():
-    async with a_shop(**COURSE) as (house, provider, event):
-        ada, _, payment = await paid(house, provider, event, "Ada", 2)
-        await house.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 1})
-        await change_day(house, event, "day-3", "cancel", {"refund": True})
-        await jobs_done(house)
-        await refund_recorded(house, provider, payment, 4_500)
-        assert await notices_since_cancellation(house) == (["day_cancelled"] * 2, ["refunded"])
-        await house.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 2})
-        await change_day(house, event, "day-3", "cancel", {"refund": True})
-        await jobs_done(house)
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+    async with online_shop(**COURSE) as (platform, provider, event):
+        ada, _, payment = await buy_online(platform, provider, event, "Ada", 2)
+        await platform.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 1})
+        await change_day(platform, event, "day-3", "cancel", {"refund": True})
+        await wait_for_jobs(platform)
+        await wait_for_recorded_refund(platform, provider, payment, 4_500)
+        assert await notices_since_cancellation(platform) == (["day_cancelled"] * 2, ["refunded"])
+        await platform.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 2})
+        await change_day(platform, event, "day-3", "cancel", {"refund": True})
+        await wait_for_jobs(platform)
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(row["payment"]["total_minor"] for row in rows) == [0, 15_750, 15_750]
 
 
 async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
     """A former database primary may still show the day as scheduled, and the job would then do nothing."""
-    async with a_shop(**COURSE) as (house, _, event):
-        ada, _ = await bought(house, event, "Ada")
-        queries = house.service.base.ports.queries
+    async with online_shop(**COURSE) as (platform, _, event):
+        ada, _ = await create_held_order(platform, event, "Ada")
+        queries = platform.service.base.ports.queries
         stale, read_event = [await queries.event(event)], queries.event
 
         async def read_stale_event(event):
@@ -309,18 +321,18 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
 
         monkeypatch.setattr(queries, "event", read_stale_event)
         monkeypatch.setattr(queries, "barrier", barrier)
-        await change_day(house, event, "day-3", "cancel", {"refund": True})
-        await jobs_done(house)
-        assert await balance(house, ada) == (15_750, 0)
+        await change_day(platform, event, "day-3", "cancel", {"refund": True})
+        await wait_for_jobs(platform)
+        assert await balance(platform, ada) == (15_750, 0)
 
 
 async def test_page_of_a_started_course_shows_past_and_remaining_days():
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**COURSE, payment={"transfer": transfer})
-        set_clock(house, "03-25")
-        page = " ".join((await house.public.get(f"/e/{event}")).text.split())
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**COURSE, payment={"transfer": transfer})
+        set_clock(platform, "03-25")
+        page = " ".join((await platform.public.get(f"/e/{event}")).text.split())
         assert page.count('class="tile over"') == 2
         assert "Already begun: 6 of 8 dates are left" in page and "for the 6 remaining dates" in page
         assert "may not arrive" not in page
@@ -330,19 +342,19 @@ async def test_the_calendar_file_has_only_the_tickets_days():
     """A check-in list with a day's key determines which ticket types are valid on that day."""
     categories = [{"key": "std"}, {"key": "full"}]
     lists = [{"key": "day-2", "title": "Workshop", "categories": ["full"]}]
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**COURSE | {"categories": categories}, check_in_lists=lists)
-        link = (await house.register(event)).json()["link"]
-        assert (await house.public.get(f"/r/{link}/calendar.ics")).text.count("BEGIN:VEVENT") == 7
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**COURSE | {"categories": categories}, check_in_lists=lists)
+        link = (await platform.register(event)).json()["link"]
+        assert (await platform.public.get(f"/r/{link}/calendar.ics")).text.count("BEGIN:VEVENT") == 7
 
 
 async def test_a_corrected_invoice_names_the_cancelled_day():
-    async with business.a_business(**COURSE) as (house, event):
-        registration, _ = await business.registered(house, event)
-        await business.invoiced(house, registration)
-        await change_day(house, event, "day-3", "cancel", {"refund": True})
-        await jobs_done(house)
-        (*_, invoice) = (await house.ledger.registration(registration)).invoices
-        pdf = await house.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice.number}/pdf")
-        assert "reduced for cancelled dates: 27 March 2031" in business.words(pdf.content)
+    async with business.invoicing_platform(**COURSE) as (platform, event):
+        registration, _ = await business.register_buyer(platform, event)
+        await business.request_invoice(platform, registration)
+        await change_day(platform, event, "day-3", "cancel", {"refund": True})
+        await wait_for_jobs(platform)
+        (*_, invoice) = (await platform.ledger.registration(registration)).invoices
+        pdf = await platform.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice.number}/pdf")
+        assert "reduced for cancelled dates: 27 March 2031" in business.text_of_pdf(pdf.content)

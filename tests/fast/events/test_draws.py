@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from tests.support.draws import draw_body, open_draw
-from tests.support.house import EVENT, POLL_S, a_house, until
+from tests.support.platform import EVENT, POLL_S, running_platform, until
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
 from veltrix.encoding.public_facts import encode_public_fact
@@ -25,43 +25,43 @@ from veltrix.registrations.selections import select_registration_ids
 NAMES = ("Ada", "Bo", "Cy", "Di", "Ed", "Fay", "Gus", "Hal")
 
 
-async def view_of(house, entry):
-    return (await house.public.get(f"/v1/registrations/{entry['link']}")).json()["registration"]
+async def view_of(platform, entry):
+    return (await platform.public.get(f"/v1/registrations/{entry['link']}")).json()["registration"]
 
 
 async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agree(monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entries = [await draw.enter(name) for name in NAMES]
         progress = (await draw.finish()).draw
-        assert house.beacon.requested == {progress.round}
+        assert platform.beacon.requested == {progress.round}
         views = sorted(
-            [await view_of(house, entry) for entry in entries], key=lambda view: view["entry"]["place"]
+            [await view_of(platform, entry) for entry in entries], key=lambda view: view["entry"]["place"]
         )
         ids = [view["entry"]["id"] for view in views]
         seed = protocol.seed(progress.secret, progress.list_hash, progress.signature)
         assert ids == protocol.drawn_order(seed, ids)
         assert [view["waitlist_ahead"] for view in views] == [None, None, None, 0, 1, 2, 3, 4]
-        export = await house.organizer.get(f"/v1/events/{draw.event}/export", params={"format": "csv"})
+        export = await platform.organizer.get(f"/v1/events/{draw.event}/export", params={"format": "csv"})
         rows = csv.DictReader(io.StringIO(export.text))
         assert [(row["entry"], int(row["draw_place"])) for row in rows] == list(
             zip(ids, range(1, 9), strict=True)
         )
-        last_result = (await house.ledger.facts(0, 0, 100))[-2]
+        last_result = (await platform.ledger.facts(0, 0, 100))[-2]
         assert (
             f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'
             in encode_public_fact(last_result, "").decode()
         )
         draws = DrawAudit(lambda _, signature: signature == progress.signature)
-        report = await audit(house.log, house.ledger, lambda *_: None, draws.read)
+        report = await audit(platform.log, platform.ledger, lambda *_: None, draws.read)
         report.add_draws(draws)
         assert (report.passed, report.draws) == (True, 1)
 
 
 async def test_entry_is_verified_only_with_the_mailed_code():
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entry = await draw.request()
         assert (entry["registration"]["status"], entry["registration"]["needs_mail_code"]) == (
             "unverified",
@@ -69,29 +69,33 @@ async def test_entry_is_verified_only_with_the_mailed_code():
         )
         assert await draw.mail_code(entry) not in str(entry)
         for body in {}, {"mail_code": "guess"}:
-            assert (await house.public.post(f"/v1/registrations/{entry['link']}/confirm", json=body)).is_error
+            assert (
+                await platform.public.post(f"/v1/registrations/{entry['link']}/confirm", json=body)
+            ).is_error
         assert (await draw.verify(entry)).json()["registration"]["status"] == "entered"
 
 
 async def test_draw_waits_for_an_overdue_beacon_until_the_organizer_gives_up():
     """Meanwhile the secret stays out of the log, and other events keep selling."""
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         await draw.enter()
         await draw.make_beacon_overdue()
-        await until(lambda: house.beacon.requested)
-        assert (await house.register(await house.open_event())).status_code == 201
-        before = b"".join(record.value for record in await house.log.read(0, 0, 1_000, 0))
+        await until(lambda: platform.beacon.requested)
+        assert (await platform.register(await platform.open_event())).status_code == 201
+        before = b"".join(record.value for record in await platform.log.read(0, 0, 1_000, 0))
         assert (await draw.stored_event()).draw.revealed_ms is None
-        assert (await house.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).status_code == 200
+        assert (
+            await platform.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")
+        ).status_code == 200
         progress = (await draw.finish()).draw
         assert (progress.signature, progress.given_up_ms is not None) == (None, True)
         assert progress.secret.encode() not in before
 
 
 async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost(monkeypatch):
-    async with a_house() as house:
-        draw = await open_draw(house, beacon=False)
+    async with running_platform() as platform:
+        draw = await open_draw(platform, beacon=False)
         entry = await draw.enter()
         lost = []
 
@@ -101,43 +105,43 @@ async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost
         monkeypatch.setattr(Processor, "_continue", lose)
         await draw.close()
         await until(lambda: lost)
-        await house.service.stop()
-        house.service = type(house.service)(house.externals, house.service.settings)
-        await house.service.start()
-        draw.advance_clock(house.clock.now_ms() + limits.DRAW_CONTINUE_AFTER_MS)
+        await platform.service.stop()
+        platform.service = type(platform.service)(platform.externals, platform.service.settings)
+        await platform.service.start()
+        draw.advance_clock(platform.clock.now_ms() + limits.DRAW_CONTINUE_AFTER_MS)
         await draw.finish()
         assert (await draw.stored(entry)).status == "confirmed"
 
 
 async def test_a_corrected_entry_counts_for_its_new_mailbox():
     """The old mailbox is freed only when the new one is verified. A mailbox with an entry is refused."""
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entry, _ = await draw.enter("Ada"), await draw.enter("Bo")
         path = f"/v1/registrations/{entry['registration']['id']}"
-        taken = await house.organizer.patch(path, json={"contact": {"email": "bo+2@example.org"}})
+        taken = await platform.organizer.patch(path, json={"contact": {"email": "bo+2@example.org"}})
         assert (taken.status_code, "already_entered" in taken.text) == (409, True)
         for email in "ada+2@example.org", "cy@example.org":
-            corrected = (await house.organizer.patch(path, json={"contact": {"email": email}})).json()
+            corrected = (await platform.organizer.patch(path, json={"contact": {"email": email}})).json()
             assert corrected["registration"]["status"] == "unverified"
             assert "already_entered" in (await draw.verify(await draw.request("Ada"))).text
             code = {"mail_code": await draw.mail_code(entry)}
-            assert (await house.organizer.post(f"{path}/confirm", json=code)).is_success
+            assert (await platform.organizer.post(f"{path}/confirm", json=code)).is_success
         assert "already_entered" in (await draw.verify(await draw.request("Cy"))).text
         await draw.enter("Ada")
 
 
 async def test_erasing_an_entrant_cancels_the_entry_but_keeps_the_fixed_list():
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entry = await draw.enter("Ada")
         await draw.make_beacon_overdue()
-        erased = await house.organizer.post(
+        erased = await platform.organizer.post(
             f"/v1/events/{draw.event}/erasures", json={"email": "ada@example.org"}
         )
         assert erased.status_code == 200, erased.text
         assert (await draw.stored(entry)).status == "cancelled"
-        house.beacon.is_down = False
+        platform.beacon.is_down = False
         progress = (await draw.finish()).draw
         listed = protocol.list_file(
             [entry["registration"]["entry"]["id"] + " 1"], ["removed 0,0,0,0", "seats 3", "outside 0"]
@@ -146,44 +150,44 @@ async def test_erasing_an_entrant_cancels_the_entry_but_keeps_the_fixed_list():
 
 
 async def test_an_unverified_entry_is_exported_and_erased():
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entry, address = await draw.request("Ada"), {"email": "ada@example.org"}
-        exported = await house.organizer.get("/v1/people/export", params=address)
+        exported = await platform.organizer.get("/v1/people/export", params=address)
         assert entry["registration"]["id"] in exported.text
-        assert (await house.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
+        assert (await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
         key = (await draw.stored(entry)).box.key_id
         async with asyncio.timeout(30):
-            while await house.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - the relay destroys it
+            while await platform.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - the relay destroys it
                 await asyncio.sleep(POLL_S)
         assert (await draw.verify(entry)).is_error
 
 
-async def attendee_search(house, event, _ids):
-    ports = house.service.base.ports
+async def attendee_search(platform, event, _ids):
+    ports = platform.service.base.ports
     async for registration, _, _ in find_registrations(ports.queries, ports.vault, Filter(event), bool):
         yield [registration]
 
 
-def export(house, event, _ids):
-    return house.service.features.exports.pages(Filter(event))
+def export(platform, event, _ids):
+    return platform.service.features.exports.pages(Filter(event))
 
 
-def selection(house, event, ids):
-    return actions.read_registrations(house.service.base.ports.queries, event, ids)
+def selection(platform, event, ids):
+    return actions.read_registrations(platform.service.base.ports.queries, event, ids)
 
 
 @pytest.mark.parametrize("scan", [attendee_search, export, selection])
 async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan, monkeypatch):
     """The draw reorders rows across the scan's cursor. Erasures and data exports rely on such scans."""
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         ids = [(await draw.enter(name))["registration"]["id"] for name in NAMES]
         for module, name in (limits, "PAGE_MAX_ROWS"), (exports, "_PAGE_SIZE"), (actions, "_PAGE"):
             monkeypatch.setattr(module, name, 4)
         monkeypatch.setattr(actions, "_SINGLE_READS_MAX", 0)
         scanned = []
-        async for page in scan(house, draw.event, ids):
+        async for page in scan(platform, draw.event, ids):
             scanned += [registration.id for registration in page]
             await draw.finish()
         assert sorted(scanned) == sorted(ids)
@@ -191,39 +195,41 @@ async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan,
 
 async def test_a_selection_keeps_its_order_through_a_draw():
     """A bulk message that is being sent tracks its progress by this order."""
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         entries = tuple([(await draw.enter(name))["registration"]["id"] for name in NAMES])
         event = await draw.finish()
-        assert await select_registration_ids(house.service.base.people, house.signer, event, {}) == entries
+        assert (
+            await select_registration_ids(platform.service.base.people, platform.signer, event, {}) == entries
+        )
 
 
 async def test_draw_enables_a_waitlist_and_cannot_be_removed_after_the_first_entry():
-    async with a_house() as house:
-        draw = await open_draw(house, waitlist=None)
+    async with running_platform() as platform:
+        draw = await open_draw(platform, waitlist=None)
         path = f"/v1/events/{draw.event}"
-        before = (await house.public.get(path)).json()
+        before = (await platform.public.get(path)).json()
         await draw.request()
-        after = (await house.organizer.patch(path, json={"venue": "Hall"})).json()
+        after = (await platform.organizer.patch(path, json={"venue": "Hall"})).json()
         assert (after["draw"], after["waitlist"]["size"]) == (before["draw"], limits.WAITLIST_MAX)
         for patch, field in (None, "/draw"), ({"beacon": False}, "/draw/beacon"):
-            refused = await house.organizer.patch(path, json={"draw": patch})
+            refused = await platform.organizer.patch(path, json={"draw": patch})
             assert [error["field"] for error in refused.json()["errors"]] == [field]
 
 
 async def test_closing_time_in_the_past_is_rejected():
-    async with a_house() as house:
-        refused = await house.organizer.post(
+    async with running_platform() as platform:
+        refused = await platform.organizer.post(
             "/v1/events", json=EVENT | {"draw": {"closes_at": "2020-01-01T00:00:00Z"}}
         )
         assert [error["field"] for error in refused.json()["errors"]] == ["/draw/closes_at"]
 
 
 async def test_copied_event_gets_a_new_secret_and_a_shifted_closing_time():
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event(draw=draw_body(house))}"
-        original = (await house.organizer.get(path)).json()
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(draw=draw_body(platform))}"
+        original = (await platform.organizer.get(path)).json()
         body = shift_event(copy_request_body(original), timedelta(days=7)) | {"slug": "copy"}
-        copy = (await house.organizer.post("/v1/events", json=body)).json()
+        copy = (await platform.organizer.post("/v1/events", json=body)).json()
         assert copy["draw"]["commitment"] != original["draw"]["commitment"]
         assert copy["draw"]["closes_at"] > original["draw"]["closes_at"]

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.house import EVENT, a_house, person, strong_key
+from tests.support.platform import EVENT, person, running_platform, strong_key
 from veltrix.domain.identifiers import partition_of
 from veltrix.events.operations import EventOperations
 from veltrix.schemas.plausibility import check_plausible
@@ -29,8 +29,8 @@ async def test_created_event_reads_back_with_defaults_filled_in():
             {"key": "std", "opens_at": "2030-01-01T00:00:00Z", "closes_at": "2030-02-01T00:00:00Z"}
         ],
     }  # fmt: skip
-    async with a_house() as house:
-        created = await house.organizer.post("/v1/events", json=body)
+    async with running_platform() as platform:
+        created = await platform.organizer.post("/v1/events", json=body)
         assert created.status_code == 201, created.text
         event = created.json()
         assert created.headers["location"] == f"/v1/events/{event['id']}"
@@ -45,7 +45,7 @@ async def test_created_event_reads_back_with_defaults_filled_in():
         assert event["url"].endswith(f"/e/{event['id']}")
         for field in ("slug", "time_zone", "starts_at", "holds", "seats_per_person", "one_per_email"):
             assert event[field] == body[field]
-        fetched = await house.organizer.get(f"/v1/events/{event['id']}")
+        fetched = await platform.organizer.get(f"/v1/events/{event['id']}")
         assert fetched.json() == event
 
 
@@ -55,19 +55,19 @@ async def test_choices_keep_their_order_and_can_be_reordered():
         question = {"key": "size", "label": "Size?", "kind": "choice", "choices": {key: key for key in keys}}
         return {"form": {"version": 1, "questions": [question]}}
 
-    async with a_house() as house:
-        event = (await house.organizer.post("/v1/events", json=EVENT | sizes("s", "m", "l"))).json()
+    async with running_platform() as platform:
+        event = (await platform.organizer.post("/v1/events", json=EVENT | sizes("s", "m", "l"))).json()
         path = f"/v1/events/{event['id']}"
-        fetched = (await house.organizer.get(path)).json()
+        fetched = (await platform.organizer.get(path)).json()
         assert list(fetched["form"]["questions"][0]["choices"]) == ["s", "m", "l"]
-        await house.organizer.patch(path, json=sizes("l", "m", "s"))
-        fetched = (await house.organizer.get(path)).json()
+        await platform.organizer.patch(path, json=sizes("l", "m", "s"))
+        fetched = (await platform.organizer.get(path)).json()
         assert list(fetched["form"]["questions"][0]["choices"]) == ["l", "m", "s"]
 
 
 async def test_time_zone_is_stored_under_its_canonical_name():
-    async with a_house() as house:
-        created = await house.organizer.post("/v1/events", json=EVENT | {"time_zone": "america/new york"})
+    async with running_platform() as platform:
+        created = await platform.organizer.post("/v1/events", json=EVENT | {"time_zone": "america/new york"})
         assert created.json()["time_zone"] == "America/New_York"
 
 
@@ -117,25 +117,25 @@ async def test_time_zone_is_stored_under_its_canonical_name():
     ],
 )
 async def test_invalid_event_is_rejected_with_a_pointer_to_the_field(change, field):
-    async with a_house(deciding=False) as house:
-        response = await house.organizer.post("/v1/events", json=EVENT | change)
+    async with running_platform(deciding=False) as platform:
+        response = await platform.organizer.post("/v1/events", json=EVENT | change)
         assert response.status_code == 422
         assert field in [error["field"] for error in response.json()["errors"]]
 
 
 async def test_local_time_with_an_offset_gets_a_specific_remedy():
-    async with a_house(deciding=False) as house:
+    async with running_platform(deciding=False) as platform:
         body = EVENT | {"starts_at": "2031-05-01T10:00:00+02:00"}
-        (error,) = (await house.organizer.post("/v1/events", json=body)).json()["errors"]
+        (error,) = (await platform.organizer.post("/v1/events", json=body)).json()["errors"]
         assert error["remedy"] == "use YYYY-MM-DDTHH:MM without an offset"
 
 
 async def test_open_event_cannot_be_moved_into_the_past():
     """A mistyped year would otherwise end the event irreversibly."""
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         past = {"starts_at": "2013-05-01T10:00", "ends_at": "2013-05-01T18:00"}
-        response = await house.organizer.patch(f"/v1/events/{event}", json=past)
+        response = await platform.organizer.patch(f"/v1/events/{event}", json=past)
         assert [(error["field"], error["fault"]) for error in response.json()["errors"]] == [
             ("/ends_at", "is in the past")
         ]
@@ -150,30 +150,30 @@ def test_existing_implausible_value_does_not_block_other_changes():
 
 async def test_idempotency_key_replays_creation_and_rejects_a_different_body():
     """The slugs vary because the slug determines the partition."""
-    async with a_house(partitions=8) as house:
+    async with running_platform(partitions=8) as platform:
         key = {"idempotency-key": "once"}
-        first = await house.organizer.post("/v1/events", json=EVENT, headers=key)
-        again = await house.organizer.post("/v1/events", json=EVENT, headers=key)
+        first = await platform.organizer.post("/v1/events", json=EVENT, headers=key)
+        again = await platform.organizer.post("/v1/events", json=EVENT, headers=key)
         assert first.json() == again.json()
         assert again.headers["idempotent-replayed"] == "true"
         for number in range(8):
             other = EVENT | {"slug": f"other-{number}"}
-            refused = await house.organizer.post("/v1/events", json=other, headers=key)
+            refused = await platform.organizer.post("/v1/events", json=other, headers=key)
             assert refused.json()["type"].endswith("key_reused")
 
 
 async def test_server_generates_a_missing_idempotency_key():
-    async with a_house() as house:
-        created = await house.organizer.post("/v1/events", json=EVENT)
+    async with running_platform() as platform:
+        created = await platform.organizer.post("/v1/events", json=EVENT)
         key = created.headers["idempotency-key"]
-        again = await house.organizer.post("/v1/events", json=EVENT, headers={"idempotency-key": key})
+        again = await platform.organizer.post("/v1/events", json=EVENT, headers={"idempotency-key": key})
         assert again.json() == created.json()
 
 
 async def test_an_event_is_changed_by_a_merge_patch():
     """The semantics are those of RFC 7396: null removes a field, and omitted fields stay."""
-    async with a_house() as house:
-        event = await house.open_event(venue="Hall")
+    async with running_platform() as platform:
+        event = await platform.open_event(venue="Hall")
         path = f"/v1/events/{event}"
         patch = {
             "venue": None,
@@ -181,23 +181,23 @@ async def test_an_event_is_changed_by_a_merge_patch():
             "pools": [{"key": "main", "capacity": 9}],
         }
         headers = {"content-type": "application/merge-patch+json", "if-match": '"2"'}
-        changed = await house.organizer.patch(path, json=patch, headers=headers)
+        changed = await platform.organizer.patch(path, json=patch, headers=headers)
         assert changed.status_code == 200, changed.text
         assert changed.headers["etag"] == '"3"'
         assert changed.json()["venue"] is None
         assert set(changed.json()["title"]["values"]) == {"en", "de", "fr"}
         assert changed.json()["pools"] == [{"key": "main", "capacity": 9}]
         assert changed.json()["waitlist"]["size"] == 2
-        stale = await house.organizer.patch(path, json={"venue": "x"}, headers=headers)
+        stale = await platform.organizer.patch(path, json={"venue": "x"}, headers=headers)
         assert stale.status_code == 412
 
 
 async def test_repeated_patch_is_replayed_despite_its_stale_if_match():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         headers = {"idempotency-key": strong_key(), "if-match": '"2"'}
-        first = await house.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
-        again = await house.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
+        first = await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
+        again = await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
         assert first.json() == again.json()
         assert again.headers["idempotent-replayed"] == "true"
 
@@ -214,9 +214,9 @@ async def test_repeated_patch_is_replayed_despite_its_stale_if_match():
     ],
 )
 async def test_forbidden_patch_of_an_open_event_names_the_field(patch, field):
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.patch(f"/v1/events/{event}", json=patch)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
         if field == "/status":  # a read-only field
             assert response.status_code in (200, 422)
         assert response.status_code == 422
@@ -225,111 +225,111 @@ async def test_forbidden_patch_of_an_open_event_names_the_field(patch, field):
 
 async def test_answers_are_validated_against_the_current_form_version_only():
     """Answers for an older version that is still accepted are not validated."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         questions = [{"key": "diet", "label": "Diet?", "required": True}]
-        event = await house.open_event(form={"version": 1, "questions": questions})
-        assert (await house.register(event, person())).status_code == 422
-        valid = await house.register(event, person("Ada", answers={"diet": "none"}, form_version=1))
+        event = await platform.open_event(form={"version": 1, "questions": questions})
+        assert (await platform.register(event, person())).status_code == 422
+        valid = await platform.register(event, person("Ada", answers={"diet": "none"}, form_version=1))
         assert valid.status_code == 201
         questions.append({"key": "size", "label": "Size?", "required": True})
         form = {"version": 2, "min_version": 1, "questions": questions}
-        await house.organizer.patch(f"/v1/events/{event}", json={"form": form})
-        old = await house.register(event, person("Eve", answers={"diet": "none"}, form_version=1))
+        await platform.organizer.patch(f"/v1/events/{event}", json={"form": form})
+        old = await platform.register(event, person("Eve", answers={"diet": "none"}, form_version=1))
         assert old.status_code == 201
-        new = await house.register(event, person("Eve", answers={"diet": "none"}))
+        new = await platform.register(event, person("Eve", answers={"diet": "none"}))
         assert [error["field"] for error in new.json()["errors"]] == ["/answers/size"]
 
 
 async def test_access_codes_are_hidden_from_the_public_and_the_log():
-    async with a_house() as house:
+    async with running_platform() as platform:
         codes = [{"code": "Summer-2031", "label": "Friends", "uses": 5}]
-        event = await house.open_event(access_codes=codes)
-        await house.register(event, person("Ada", access_code="summer-2031"))
-        organizer_view = (await house.organizer.get(f"/v1/events/{event}")).json()
+        event = await platform.open_event(access_codes=codes)
+        await platform.register(event, person("Ada", access_code="summer-2031"))
+        organizer_view = (await platform.organizer.get(f"/v1/events/{event}")).json()
         (code,) = organizer_view["access_codes"]
         assert (code["label"], code["uses"]) == ("Friends", 5)
         assert code["used"] in (1, None)
-        public_view = (await house.public.get(f"/v1/events/{event}")).json()
+        public_view = (await platform.public.get(f"/v1/events/{event}")).json()
         assert public_view["needs_access_code"] is True
         assert "access_codes" not in public_view
-        for record in await house.log.read(0, 0, 100, 0.0):
+        for record in await platform.log.read(0, 0, 100, 0.0):
             assert b"ummer" not in record.value
         patch = {"access_codes": [{"id": code["id"], "label": "Family"}, {"code": "winter"}]}
-        changed = await house.organizer.patch(f"/v1/events/{event}", json=patch)
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
         assert [access_code["label"] for access_code in changed.json()["access_codes"]] == ["Family", ""]
-        assert (await house.register(event, person("Eve", access_code="SUMMER-2031"))).status_code == 201
+        assert (await platform.register(event, person("Eve", access_code="SUMMER-2031"))).status_code == 201
         unknown_code = {"access_codes": [{"id": "000000000000"}]}
-        assert (await house.organizer.patch(f"/v1/events/{event}", json=unknown_code)).status_code == 422
+        assert (await platform.organizer.patch(f"/v1/events/{event}", json=unknown_code)).status_code == 422
 
 
 async def test_draft_is_visible_only_to_its_organizer():
-    async with a_house() as house:
-        event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
-        other = house.client(await house.new_key("write", organizer="other"))
+    async with running_platform() as platform:
+        event = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
+        other = platform.client(await platform.new_key("write", organizer="other"))
         for path in (f"/v1/events/{event}", f"/v1/events/{event}/seats", f"/e/{event}", "/e/acme/party"):
-            for client in (house.public, other):
+            for client in (platform.public, other):
                 assert (await client.get(path)).status_code == 404, path
-        assert (await house.organizer.get(f"/v1/events/{event}/seats")).status_code == 200
+        assert (await platform.organizer.get(f"/v1/events/{event}/seats")).status_code == 200
         assert (await other.post(f"/v1/events/{event}/open")).status_code == 404
-        assert (await house.public.get(f"/v1/events/{event}/seats/stream")).status_code == 404
+        assert (await platform.public.get(f"/v1/events/{event}/seats/stream")).status_code == 404
 
 
 async def test_open_close_and_cancel_are_idempotent_and_cancelling_is_final():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         for name, status in (
             ("open", "open"),
             ("close", "closed"),
             ("open", "open"),
             ("cancel", "cancelled"),
         ):
-            responses = [await house.organizer.post(f"/v1/events/{event}/{name}") for _ in range(2)]
+            responses = [await platform.organizer.post(f"/v1/events/{event}/{name}") for _ in range(2)]
             assert [response.json()["status"] for response in responses] == [status, status]
-        refused = await house.organizer.post(f"/v1/events/{event}/open")
+        refused = await platform.organizer.post(f"/v1/events/{event}/open")
         assert refused.json()["refusal"] == "event_cancelled"
 
 
 async def test_events_are_listed_page_by_page():
     """A list gives every event of its organizer once, and nobody else's."""
-    async with a_house() as house:
-        own_events = [await house.open_event() for _ in range(5)]
-        other = house.client(await house.new_key("write", organizer="other"))
+    async with running_platform() as platform:
+        own_events = [await platform.open_event() for _ in range(5)]
+        other = platform.client(await platform.new_key("write", organizer="other"))
         await other.post("/v1/events", json=EVENT)
         listed: list[Any] = []
         cursor: str | None = ""
         while cursor is not None:
-            page = (await house.organizer.get(f"/v1/events?limit=2{cursor}")).json()
+            page = (await platform.organizer.get(f"/v1/events?limit=2{cursor}")).json()
             listed += [event["id"] for event in page["items"]]
             cursor = page["next_cursor"] and f"&cursor={page['next_cursor']}"
         assert sorted(listed) == sorted(own_events)
-        foreign_cursor = (await house.organizer.get("/v1/events?limit=2")).json()["next_cursor"]
+        foreign_cursor = (await platform.organizer.get("/v1/events?limit=2")).json()["next_cursor"]
         assert (await other.get(f"/v1/events?cursor={foreign_cursor}")).status_code == 400
 
 
 async def test_matching_if_none_match_returns_304():
-    async with a_house() as house:
-        event = await house.open_event()
-        fetched = await house.public.get(f"/v1/events/{event}")
-        again = await house.public.get(
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        fetched = await platform.public.get(f"/v1/events/{event}")
+        again = await platform.public.get(
             f"/v1/events/{event}", headers={"if-none-match": fetched.headers["etag"]}
         )
         assert (again.status_code, again.content) == (304, b"")
         assert "content-length" not in again.headers  # it would have to be the full body's (RFC 9110, 8.6)
-        wildcard = await house.public.get(f"/v1/events/{event}", headers={"if-none-match": "*"})
+        wildcard = await platform.public.get(f"/v1/events/{event}", headers={"if-none-match": "*"})
         assert wildcard.status_code == 304
-        outdated = await house.public.get(f"/v1/events/{event}", headers={"if-none-match": '"1"'})
+        outdated = await platform.public.get(f"/v1/events/{event}", headers={"if-none-match": '"1"'})
         assert outdated.status_code == 200
 
 
 async def test_router_handles_options_head_unsupported_methods_and_unknown_paths():
-    async with a_house() as house:
-        event = await house.open_event()
-        refused = await house.public.put(f"/v1/events/{event}")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        refused = await platform.public.put(f"/v1/events/{event}")
         assert (refused.status_code, refused.headers["allow"]) == (405, "DELETE, GET, HEAD, OPTIONS, PATCH")
-        options = await house.public.options("/v1/events")
+        options = await platform.public.options("/v1/events")
         assert (options.status_code, options.headers["allow"]) == (204, "GET, HEAD, OPTIONS, POST")
         fetched, head = [
-            await house.public.request(method, f"/v1/events/{event}") for method in ("GET", "HEAD")
+            await platform.public.request(method, f"/v1/events/{event}") for method in ("GET", "HEAD")
         ]
         assert (head.status_code, head.content) == (200, b"")
         assert head.headers["content-length"] == fetched.headers["content-length"]
@@ -340,76 +340,76 @@ async def test_router_handles_options_head_unsupported_methods_and_unknown_paths
             f"/v1/events/{event}/",
             "/v1/events/a/b/registrations",
         ):
-            assert (await house.public.get(path)).status_code == 404, path
+            assert (await platform.public.get(path)).status_code == 404, path
 
 
 async def test_valid_traceparent_is_propagated_and_an_invalid_one_is_replaced():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         parent = "00-" + "a" * 32 + "-" + "b" * 16 + "-01"
-        response = await house.register(event, traceparent=parent)
+        response = await platform.register(event, traceparent=parent)
         assert response.headers["x-trace-id"] == "a" * 32
-        *_, record = await house.log.read(0, 0, 100, 0.0)
+        *_, record = await platform.log.read(0, 0, 100, 0.0)
         assert record.trace.startswith("00-" + "a" * 32)
         assert "b" * 16 not in record.trace
-        hostile = await house.register(event, person("Eve"), traceparent="00-" + "0" * 32 + "-x\r\ny")
+        hostile = await platform.register(event, person("Eve"), traceparent="00-" + "0" * 32 + "-x\r\ny")
         assert hostile.headers["x-trace-id"] != "0" * 32
 
 
 async def test_slug_stays_taken_after_partitions_are_added(monkeypatch):
     """The slug may then map to another partition, which does not know the first event."""
-    async with a_house() as house:
-        first = (await house.organizer.post("/v1/events", json=EVENT)).json()
+    async with running_platform() as platform:
+        first = (await platform.organizer.post("/v1/events", json=EVENT)).json()
         partition = partition_of(first["id"])
         monkeypatch.setattr(EventOperations, "_partition_for_slug", lambda *_: partition + 1)
-        again = await house.organizer.post("/v1/events", json=EVENT)
+        again = await platform.organizer.post("/v1/events", json=EVENT)
         assert again.status_code == 409
         assert again.json()["refusal"] == "slug_taken"
         assert again.json()["decision"]["partition"] == partition
 
 
 async def test_registrant_can_change_only_to_a_ticket_type_that_their_code_unlocks():
-    async with a_house() as house:
+    async with running_platform() as platform:
         codes = [{"code": "public", "categories": ["std"]}, {"code": "staff"}]
-        event = await house.open_event(access_codes=codes)
+        event = await platform.open_event(access_codes=codes)
         for code, status in (("public", 403), ("staff", 200)):
-            created = (await house.register(event, person(code, access_code=code))).json()
+            created = (await platform.register(event, person(code, access_code=code))).json()
             move = {"seat": created["registration"]["seats"][0]["number"], "category": "vip"}
-            moved = await house.public.post(f"/v1/registrations/{created['link']}/move", json=move)
+            moved = await platform.public.post(f"/v1/registrations/{created['link']}/move", json=move)
             assert moved.status_code == status
             path = f"/v1/registrations/{created['registration']['id']}/move"
-            assert (await house.organizer.post(path, json=move)).status_code == 200
+            assert (await platform.organizer.post(path, json=move)).status_code == 200
 
 
 async def test_a_deleted_draft_is_gone_and_its_slug_is_free():
-    async with a_house() as house:
-        draft = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
+    async with running_platform() as platform:
+        draft = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
         path = f"/v1/events/{draft}"
-        assert (await house.public.delete(path)).status_code == 401
-        assert (await house.organizer.delete(path)).status_code == 204
+        assert (await platform.public.delete(path)).status_code == 401
+        assert (await platform.organizer.delete(path)).status_code == 204
         for deleted_path in (path, f"{path}/seats", f"{path}/summary"):
-            assert (await house.organizer.get(deleted_path)).status_code == 404, deleted_path
-        assert (await house.organizer.post(f"{path}/open")).status_code == 404
-        assert (await house.organizer.get("/v1/events")).json()["items"] == []
-        again = await house.organizer.post("/v1/events", json=EVENT)
+            assert (await platform.organizer.get(deleted_path)).status_code == 404, deleted_path
+        assert (await platform.organizer.post(f"{path}/open")).status_code == 404
+        assert (await platform.organizer.get("/v1/events")).json()["items"] == []
+        again = await platform.organizer.post("/v1/events", json=EVENT)
         assert again.status_code == 201, again.text
 
 
 async def test_cancelled_event_with_registrations_cannot_be_deleted():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
-        await house.organizer.post(f"/v1/events/{event}/cancel")
-        response = await house.organizer.delete(f"/v1/events/{event}")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        response = await platform.organizer.delete(f"/v1/events/{event}")
         assert (response.status_code, response.json()["refusal"]) == (409, "not_deletable")
 
 
 async def test_cancelled_event_can_be_archived_but_not_edited():
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event()}"
-        await house.organizer.post(f"{path}/cancel")
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event()}"
+        await platform.organizer.post(f"{path}/cancel")
         for archived in (True, False):
-            response = await house.organizer.patch(path, json={"archived": archived})
+            response = await platform.organizer.patch(path, json={"archived": archived})
             assert (response.status_code, response.json().get("archived")) == (200, archived), response.text
-        response = await house.organizer.patch(path, json={"archived": True, "venue": "Elsewhere"})
+        response = await platform.organizer.patch(path, json={"archived": True, "venue": "Elsewhere"})
         assert response.json()["refusal"] == "event_cancelled"

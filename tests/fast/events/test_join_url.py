@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house, person, strong_key
-from tests.support.messaging.office import an_office
-from tests.support.notification.mails import opened
-from tests.support.registrations.streams import Listener
+from tests.support.console.browsing import running_console
+from tests.support.messaging.office import message_harness
+from tests.support.notification.mails import parse_mail
+from tests.support.platform import EVENT, person, running_platform, strong_key
+from tests.support.registrations.streams import StreamClient
 
 SECRET = "s3cr3tr00m"
 LINK = f"https://meet.example.org/{SECRET}?pwd=1&x=2"
@@ -25,8 +25,8 @@ ONLINE = {
 }
 
 
-async def link_of(office, name, **options):
-    return (await office.house.register(office.event, person(name, **options))).json()["link"]
+async def register_and_get_link(office, name, **options):
+    return (await office.platform.register(office.event, person(name, **options))).json()["link"]
 
 
 async def new_mails(office):
@@ -34,33 +34,35 @@ async def new_mails(office):
     await office.until(office.notification.settled)
     mails = {}
     for mail in office.mailbox.sent.values():
-        mails.setdefault(mail.recipient.partition("@")[0], []).append(opened(mail.content))
+        mails.setdefault(mail.recipient.partition("@")[0], []).append(parse_mail(mail.content))
     office.mailbox.sent.clear()
     return mails
 
 
-def whole(mail):
+def full_content(mail):
     return mail.text + mail.html + str(dict(mail.calendar or {}))
 
 
 async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
     """Every GET route is read without a key, also with the links of people who have no valid ticket."""
-    async with an_office(**ONLINE, venue="Boathouse, Quay Street 4") as office:
-        house, event = office.house, office.event
+    async with message_harness(**ONLINE, venue="Boathouse, Quay Street 4") as office:
+        platform, event = office.platform, office.event
 
         async def act(link, action, body):
             path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": strong_key()}
-            assert (await house.public.post(path, json=body, headers=headers)).status_code == 200
+            assert (await platform.public.post(path, json=body, headers=headers)).status_code == 200
 
-        seats_stream = Listener(house, f"/v1/events/{event}/seats/stream")
-        holder, cancelled, previous = [await link_of(office, name) for name in ("Ada", "Cy", "Pia")]
+        seats_stream = StreamClient(platform, f"/v1/events/{event}/seats/stream")
+        holder, cancelled, previous = [
+            await register_and_get_link(office, name) for name in ("Ada", "Cy", "Pia")
+        ]
         assert all(LINK in mails[0].text for mails in (await new_mails(office)).values())
         await act(cancelled, "cancel", {})
         await act(previous, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
-        applicant = await link_of(office, "Abe", category="asked")
-        unpaid = await link_of(office, "Una", category="paid", seats=2)
-        waiting = await link_of(office, "Walt")
-        await house.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
+        applicant = await register_and_get_link(office, "Abe", category="asked")
+        unpaid = await register_and_get_link(office, "Una", category="paid", seats=2)
+        waiting = await register_and_get_link(office, "Walt")
+        await platform.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
         await office.write(
             texts={"en": {"subject": "News", "text": "At {{ join_url }}"}}, send={"when": "now"}
         )
@@ -72,19 +74,19 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         mails = await new_mails(office)
         assert set(mails) == {"abe", "ada", "bo", "cy", "pia", "una", "walt"}
         for name, received in mails.items():
-            assert {SECRET in whole(mail) for mail in received} == {name in ("ada", "bo")}, name
+            assert {SECRET in full_content(mail) for mail in received} == {name in ("ada", "bo")}, name
 
-        for stream in (seats_stream, Listener(house, f"/v1/registrations/{unpaid}/stream")):
+        for stream in (seats_stream, StreamClient(platform, f"/v1/registrations/{unpaid}/stream")):
             await stream.until(lambda stream=stream: stream.events)
-            stream.leave()
+            stream.disconnect()
             await stream.task
             assert SECRET not in stream.text
 
-        slug = (await house.public.get(f"/v1/events/{event}")).json()["slug"]
+        slug = (await platform.public.get(f"/v1/events/{event}")).json()["slug"]
         values = {"event": event, "organizer": "acme", "slug": slug}
         templates = [
             operation.path
-            for route in house.service.app.paths.endpoints
+            for route in platform.service.app.paths.endpoints
             for operation in route.operations.values()
             if operation.method == "GET" and not operation.path.endswith("stream")
         ]
@@ -96,7 +98,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
                 for link in links
             }
             return {
-                paths[path] for path in paths if SECRET.encode() in (await house.public.get(path)).content
+                paths[path] for path in paths if SECRET.encode() in (await platform.public.get(path)).content
             }
 
         assert await routes_showing_link([applicant, cancelled, previous, unpaid, waiting]) == set()
@@ -106,16 +108,16 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
             "/r/{link}/tickets",
             "/r/{link}/calendar.ics",
         }
-        assert (await house.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK
+        assert (await platform.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK
 
 
 async def test_a_new_link_is_mailed_only_to_holders():
-    async with an_office(**ONLINE) as office:
-        await link_of(office, "Ada")
-        await link_of(office, "Una", category="paid")
+    async with message_harness(**ONLINE) as office:
+        await register_and_get_link(office, "Ada")
+        await register_and_get_link(office, "Una", category="paid")
         await new_mails(office)
         new_link = "https://meet.example.org/new"
-        await office.house.organizer.patch(f"/v1/events/{office.event}", json={"join_url": new_link})
+        await office.platform.organizer.patch(f"/v1/events/{office.event}", json={"join_url": new_link})
         mails = await new_mails(office)
         assert set(mails) == {"ada"}
         (mail,) = mails["ada"]
@@ -126,10 +128,10 @@ async def test_a_new_link_is_mailed_only_to_holders():
 
 async def test_custom_template_includes_the_link_in_its_ticket_list():
     """Templates that were written before the event went online need no change."""
-    async with an_office(**ONLINE) as office:
+    async with message_harness(**ONLINE) as office:
         text = {"subject": "Welcome", "text": "{{ seats }}\n{{ link }}"}
-        assert (await office.house.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
-        await link_of(office, "Ada")
+        assert (await office.platform.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
+        await register_and_get_link(office, "Ada")
         (mail,) = (await new_mails(office))["ada"]
         assert (mail.message["subject"], LINK in mail.text) == ("Welcome", True)
 
@@ -139,8 +141,8 @@ async def test_custom_template_includes_the_link_in_its_ticket_list():
     [(None, "Online", "Online"), ("Boathouse, Quay 4", "Boathouse, or online", "Mixed")],
 )
 async def test_the_public_page_says_that_the_event_is_online(venue, place, mode):
-    async with a_house() as house:
-        page = (await house.public.get(f"/e/{await house.open_event(**ONLINE, venue=venue)}")).text
+    async with running_platform() as platform:
+        page = (await platform.public.get(f"/e/{await platform.open_event(**ONLINE, venue=venue)}")).text
         for expected in (
             f">{place}<",
             f"{mode}EventAttendanceMode",
@@ -155,56 +157,56 @@ async def test_the_public_page_says_that_the_event_is_online(venue, place, mode)
     "link", ["http://a.example/x", "javascript:alert(1)", "https://", "https://a b", "x"]
 )
 async def test_only_https_links_are_accepted(link):
-    async with a_house() as house:
-        refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": link})
+    async with running_platform() as platform:
+        refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": link})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/join_url"]
 
 
 async def test_join_url_is_refused_under_rules_10():
     """Release 0.7.0 could not read such an event."""
-    async with a_house(rules_version=10) as house:
-        refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
+    async with running_platform(rules_version=10) as platform:
+        refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
         assert refused.json()["type"].endswith("upgrade_in_progress")
 
 
 async def test_the_console_sets_changes_and_removes_the_link():
     """The console asks for confirmation first, because ticket holders will be notified."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
         await member.open("/console/events/new")
         fields = {"kind": "free", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
         await member.send(fields | {"join_url": LINK})
         event = member.page.url.path.rpartition("/")[2]
-        await house.organizer.post(f"/v1/events/{event}/open")
-        await house.register(event, person(category="ticket"))
+        await platform.organizer.post(f"/v1/events/{event}/open")
+        await platform.register(event, person(category="ticket"))
         assert SECRET in await member.open(f"/console/events/{event}/settings")
         for link in ("https://meet.example.org/new", None):
             await member.open(f"/console/events/{event}/settings/venue")
             await member.send({"venue": "", "join_url": link or ""})
-            assert member.asked.startswith("Tell ticket holders")
-            assert (await house.organizer.get(f"/v1/events/{event}")).json()["join_url"] == link
+            assert member.confirmation.startswith("Tell ticket holders")
+            assert (await platform.organizer.get(f"/v1/events/{event}")).json()["join_url"] == link
 
 
 @pytest.mark.parametrize("venue", [None, "Online"])
 async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
     """A hybrid event allows it, but withholds the link until payment unless the organizer defers it."""
     at_door = ONLINE | {"payment": {"at_door": True}}
-    async with a_house() as house:
-        refused = await house.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
+    async with running_platform() as platform:
+        refused = await platform.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/payment/at_door"]
-        event = await house.open_event(**at_door, venue="Boathouse")
-        buyer = await house.register(event, person(category="paid"))
-        guest = await house.organizer.post(
+        event = await platform.open_event(**at_door, venue="Boathouse")
+        buyer = await platform.register(event, person(category="paid"))
+        guest = await platform.organizer.post(
             f"/v1/events/{event}/registrations",
             json=person("Bo", category="paid") | {"arrangement": "pay_later"},
             headers={"idempotency-key": strong_key()},
         )
-        pages = [await house.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
+        pages = [await platform.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
         assert [SECRET in page.text for page in pages] == [False, True]
 
 
 async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
-    async with a_console() as (_, _, browser):
+    async with running_console() as (_, _, browser):
         member = await browser()
         await member.open("/console/events/new")
         fields = {"kind": "other", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
@@ -216,30 +218,30 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
 
 async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
-    async with an_office(**ONLINE) as office:
-        house, order = office.house, person("Ada", seats=2)
+    async with message_harness(**ONLINE) as office:
+        platform, order = office.platform, person("Ada", seats=2)
         order["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},
         ]
-        created = (await house.register(office.event, order)).json()
+        created = (await platform.register(office.event, order)).json()
         (mail,) = (await new_mails(office))["gus"]
         guest = re.search(r"/r/(\w+)", mail.text)[1]
 
         async def shows_link(link):
             paths = f"/v1/registrations/{link}", f"/r/{link}?all=1"
-            return [SECRET in (await house.public.get(path)).text for path in paths]
+            return [SECRET in (await platform.public.get(path)).text for path in paths]
 
         assert await shows_link(guest) == [True, True]
-        cancelled = await house.public.post(
+        cancelled = await platform.public.post(
             f"/v1/registrations/{created['link']}/cancel",
             json={"seat": created["registration"]["seats"][1]["number"]},
             headers={"idempotency-key": strong_key()},
         )
         assert cancelled.status_code == 200
-        await house.organizer.patch(f"/v1/events/{office.event}", json={"join_url": f"{LINK}&new=1"})
+        await platform.organizer.patch(f"/v1/events/{office.event}", json={"join_url": f"{LINK}&new=1"})
         mails = await new_mails(office)
-        assert not any(SECRET in whole(mail) for mail in mails.get("gus", []))
+        assert not any(SECRET in full_content(mail) for mail in mails.get("gus", []))
         assert await shows_link(guest) == [False, False]
         assert await shows_link(created["link"]) == [True, True]
 
@@ -247,20 +249,20 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
 @pytest.mark.parametrize("venue", [None, "Boathouse"])
 async def test_qr_codes_are_shown_only_for_an_event_with_a_venue(venue):
     """The link may be typed without its scheme."""
-    async with an_office(**ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue) as office:
-        page = (await office.house.public.get(f"/r/{await link_of(office, 'Ada')}")).text
+    async with message_harness(**ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue) as office:
+        page = (await office.platform.public.get(f"/r/{await register_and_get_link(office, 'Ada')}")).text
         (mail,) = (await new_mails(office))["ada"]
         assert LINK in mail.text and SECRET in page
         assert ('class="qr"' in page) == ("cid:ticket" in mail.html) == bool(venue)
 
 
 async def test_new_webinar_defaults_to_a_large_capacity_and_one_registration_per_email():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
         await member.open("/console/events/new")
         await member.send(
             {"title": "Talk", "begins": "2031-10-16T18:00", "time_zone": "UTC", "join_url": LINK}
         )
-        (event,) = (await house.organizer.get("/v1/events")).json()["items"]
+        (event,) = (await platform.organizer.get("/v1/events")).json()["items"]
         assert event["pools"][0]["capacity"] == 10_000
         assert event["one_per_email"] and event["one_application"] and event["hides_details"]

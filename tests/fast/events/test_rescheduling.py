@@ -3,8 +3,16 @@
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house
-from tests.support.rescheduling import FILM, VISITS, Show, a_mailing_host, a_show, mail_text, settle
+from tests.support.platform import running_platform
+from tests.support.rescheduling import (
+    FILM,
+    VISITS,
+    EventClient,
+    event_with_mail,
+    mail_text,
+    open_event_client,
+    settle,
+)
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, item, visit
 
 TOMORROW = {"starts_at": "2031-10-05T19:00", "ends_at": "2031-10-05T22:00"}
@@ -31,8 +39,8 @@ async def mails_after(host, change):
 
 async def test_a_rain_date_admits_or_refunds_checked_in_guests():
     """The event is rescheduled on the morning after it ended. The first check-in stays in the history."""
-    async with a_mailing_host(**FILM) as host:
-        show = Show(host.house, host.event)
+    async with event_with_mail(**FILM) as host:
+        show = EventClient(host.platform, host.event)
         ada, bob = await show.buy("Ada"), await show.buy("Bob")
         await go_to("2031-10-04T17:10")
         assert (await show.scan(ada)).is_success and (await show.scan(bob)).is_success
@@ -46,17 +54,17 @@ async def test_a_rain_date_admits_or_refunds_checked_in_guests():
         assert not (await show.read(ada))["seats"][0].get("checked_in_at")
         assert (
             "seat.checked_in"
-            in (await host.house.organizer.get(f"/v1/registrations/{ada['id']}/history")).text
+            in (await host.platform.organizer.get(f"/v1/registrations/{ada['id']}/history")).text
         )
-        assert (await show.give_back(bob)).json()["registration"]["payment"]["refund_minor"] == 2000
+        assert (await show.cancel_as_attendee(bob)).json()["registration"]["payment"]["refund_minor"] == 2000
         assert (await show.scan(ada, scanned_at="2031-10-04T17:30:00Z")).is_success  # a phone was offline
         assert [(await show.scan(ada)).is_success for _ in range(2)] == [True, False]
 
 
 async def test_tickets_are_valid_again_at_once_after_each_rescheduling():
     """Check-in does not wait for the background job, and the job does not undo a later check-in."""
-    async with a_house() as house:
-        show = await a_show(house)
+    async with running_platform() as platform:
+        show = await open_event_client(platform)
         order = await show.buy()
         await show.scan(order)
         for day in 11, 18:
@@ -69,22 +77,22 @@ async def test_tickets_are_valid_again_at_once_after_each_rescheduling():
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
 async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
     """Tickets are revalidated only on request, so the mail offers a refund only for unused ones."""
-    async with a_mailing_host(**FILM) as host:
-        show = Show(host.house, host.event)
+    async with event_with_mail(**FILM) as host:
+        show = EventClient(host.platform, host.event)
         ada, bob = await show.buy("Ada"), await show.buy("Bob", tickets=2)
         for order in ada, bob:
             await show.scan(order)
         mails = await mails_after(host, show.call(method, path, **TOMORROW))
         assert "refund" not in mails["ada"] and "unused tickets for a full refund" in mails["bob"]
         assert (await show.scan(ada)).status_code == 409
-        assert (await show.give_back(bob, seat=bob["seats"][1]["number"])).is_success
+        assert (await show.cancel_as_attendee(bob, seat=bob["seats"][1]["number"])).is_success
 
 
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
 async def test_helper_links_move_with_the_event_only_if_they_have_the_default_expiry(method, path):
     """A link that an earlier release stored follows too, and a revoked link stays revoked."""
-    async with a_house() as house:
-        show, links = await a_show(house), house.service.features.door_access.links
+    async with running_platform() as platform:
+        show, links = await open_event_client(platform), platform.service.features.door_access.links
         ids = {
             label: (await show.call("POST", "/doors", label=label))["id"]
             for label in ("new", "old", "revoked")
@@ -105,8 +113,8 @@ async def test_helper_links_move_with_the_event_only_if_they_have_the_default_ex
 
 async def test_appointments_follow_a_later_start_with_one_mail():
     """The mail has the old and the new time of each of the reader's appointments."""
-    async with a_mailing_host(**EXAM) as host:
-        show = Show(host.house, host.event)
+    async with event_with_mail(**EXAM) as host:
+        show = EventClient(host.platform, host.event)
         await show.order(seats=visit("Ada", "", "oral/2", "oral/3")["seats"])
         text = (await mails_after(host, show.call("POST", "/reschedule", starts_at="2031-10-04T20:00")))[
             "ada"
@@ -117,8 +125,8 @@ async def test_appointments_follow_a_later_start_with_one_mail():
 
 
 async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
-    async with a_mailing_host(**VISITS) as host:
-        show = Show(host.house, host.event)
+    async with event_with_mail(**VISITS) as host:
+        show = EventClient(host.platform, host.event)
         await show.order(seats=SECOND_VISIT)
         before = await show.slot_starts()
         longer = show.call("POST", "/reschedule", starts_at="2031-10-03T18:00", ends_at="2031-10-04T22:00")
@@ -128,19 +136,21 @@ async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
 
 async def test_a_patch_or_a_moved_day_leaves_no_slot_behind():
     """Slots follow if they would otherwise be outside their event or day."""
-    async with a_house() as house:
-        show = await a_show(house, VISITS)
+    async with running_platform() as platform:
+        show = await open_event_client(platform, VISITS)
         await show.call("PATCH", starts_at="2031-10-04T20:00", ends_at="2031-10-04T23:00")
         assert (await show.slot_starts())["visit/2"] == "2031-10-04T20:30"
-        show = await a_show(house, DAY_TICKETS, programme=[item("visit", "10:00", "sat", day="day-2")])
+        show = await open_event_client(
+            platform, DAY_TICKETS, programme=[item("visit", "10:00", "sat", day="day-2")]
+        )
         await show.call("POST", "/days/day-2/move", starts_at="2031-04-06T11:00", ends_at="2031-04-06T23:00")
         assert (await show.slot_starts())["visit/2"] == "2031-04-06T11:30"
 
 
 async def test_slots_can_be_added_before_and_after_without_moving_existing_ones():
     """The event grows to span the slots, and only moving them sends a mail."""
-    async with a_mailing_host(**VISITS) as host:
-        show = Show(host.house, host.event)
+    async with event_with_mail(**VISITS) as host:
+        show = EventClient(host.platform, host.event)
         await show.order(seats=SECOND_VISIT)
         for time, count in ("18:00", 9), ("18:00", 10), ("17:30", 11):
             before = await show.slot_starts()
@@ -158,10 +168,12 @@ async def test_slots_can_be_added_before_and_after_without_moving_existing_ones(
 
 @pytest.mark.parametrize("is_pinned", [False, True])
 async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(is_pinned):
-    async with a_house(rules_version=12) as house:
-        show = await a_show(house, EVENING, programme=[item("visit", "19:00", "std") | {"day": 2}])
+    async with running_platform(rules_version=12) as platform:
+        show = await open_event_client(
+            platform, EVENING, programme=[item("visit", "19:00", "std") | {"day": 2}]
+        )
         order = await show.order(seats=SECOND_VISIT)
-        links = house.service.features.door_access.links
+        links = platform.service.features.door_access.links
         link = await links.get(
             "acme", (await show.call("POST", "/doors", expires_at="2031-10-05T02:00:00Z"))["id"]
         )
@@ -169,11 +181,11 @@ async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(
         await links.change(link, link.value)
         await show.call("GET", "/doors")
         if not is_pinned:
-            await house.adopt_newest_rules()
+            await platform.adopt_newest_rules()
         await go_to("2031-10-05T17:30")
         assert (await show.call("GET"))["status"] == ("ended" if is_pinned else "open")
-        assert "is over" not in (await house.public.get(f"/r/{order['link']}")).text
-        assert (await house.public.get(f"/r/{order['link']}/tickets.pdf")).status_code == 200
+        assert "is over" not in (await platform.public.get(f"/r/{order['link']}")).text
+        assert (await platform.public.get(f"/r/{order['link']}/tickets.pdf")).status_code == 200
         assert (await show.call("GET", "/doors"))["links"] and (await show.scan(order)).is_success
 
 
@@ -182,36 +194,36 @@ async def test_a_move_neither_interrupts_the_sale_nor_revives_an_early_price():
     wall_clock.move_to("2031-10-02T10:00")
     categories = [{"key": "early", "closes_at": "2031-10-01T00:00:00Z"}, {"key": "std", "after": "early"}]
     window = {"opens_at": "2031-09-30T00:00:00.000Z", "closes_at": "2031-10-04T17:00:00Z"}
-    async with a_house() as house:
-        show = await a_show(house, EVENING, categories=categories, windows=[window])
+    async with running_platform() as platform:
+        show = await open_event_client(platform, EVENING, categories=categories, windows=[window])
         event = await show.call("POST", "/reschedule", starts_at="2031-10-11T19:00")
         assert event["windows"] == [window | {"closes_at": "2031-10-11T17:00:00.000Z"}]
         assert event["categories"][0]["closes_at"].startswith("2031-10-01")
 
 
 async def test_moving_the_last_occurrence_extends_the_series_wide_helper_link():
-    async with a_house() as house:
-        first = await a_show(house, VISITS)
+    async with running_platform() as platform:
+        first = await open_event_client(platform, VISITS)
         body = {"event": first.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
-        path = f"/v1/series/{(await house.organizer.post('/v1/series', json=body)).json()['id']}/dates"
+        path = f"/v1/series/{(await platform.organizer.post('/v1/series', json=body)).json()['id']}/dates"
         await settle()
         await first.call("POST", "/doors", all_dates=True)
-        last = Show(house, (await house.organizer.get(path)).json()["items"][1]["event"])
+        last = EventClient(platform, (await platform.organizer.get(path)).json()["items"][1]["event"])
         await last.call("POST", "/reschedule", starts_at="2031-10-13T20:00")
         await settle()
-        starts = [date["starts_at"] for date in (await house.organizer.get(path)).json()["items"]]
+        starts = [date["starts_at"] for date in (await platform.organizer.get(path)).json()["items"]]
         assert starts == ["2031-10-04T19:00", "2031-10-13T20:00"]
         assert (await first.call("GET", "/doors"))["links"][0]["expires_at"].startswith("2031-10-14T03:00")
 
 
 async def test_preview_and_rescheduling_reject_the_same_requests():
     """Both name the field of a bad time, and both refuse two weeks after the end."""
-    async with a_house() as house:
-        show = await a_show(house, VISITS)
+    async with running_platform() as platform:
+        show = await open_event_client(platform, VISITS)
 
         async def responses(times):
-            preview = await house.organizer.get(f"{show.path}/reschedule-impact", params=times)
-            return preview, await house.organizer.post(f"{show.path}/reschedule", json=times)
+            preview = await platform.organizer.get(f"{show.path}/reschedule-impact", params=times)
+            return preview, await platform.organizer.post(f"{show.path}/reschedule", json=times)
 
         for start in "soon", "2020-01-01T19:00", "2031-03-30T02:30", "9999-12-31T23:00", "2031-10-05T19:00Z":
             for response in await responses({"starts_at": start}):
@@ -220,7 +232,7 @@ async def test_preview_and_rescheduling_reject_the_same_requests():
             assert response.is_client_error and "/ends_at" in response.text
         await go_to("2031-10-18T20:01")
         late = await responses({"starts_at": "2031-11-01T19:00"})
-        for response in (*late, await house.organizer.post(f"{show.path}/cancel")):
+        for response in (*late, await platform.organizer.post(f"{show.path}/cancel")):
             assert response.status_code == 409 and "ended" in response.json()["type"]
 
 
@@ -229,8 +241,8 @@ async def test_preview_and_rescheduling_reject_the_same_requests():
 )
 async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers(moment, status, monkeypatch):
     """A reminder or the event's end may be decided while the request is under way."""
-    async with a_house() as house:
-        show, doors = await a_show(house), house.service.features.door_access
+    async with running_platform() as platform:
+        show, doors = await open_event_client(platform), platform.service.features.door_access
         order = await show.buy()
         await show.scan(order)
 
@@ -238,7 +250,7 @@ async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers
             await (go_to(moment) if moment else show.call("PATCH", title="Another film"))
 
         monkeypatch.setattr(doors, "keep_links", interfere)
-        response = await house.organizer.post(
+        response = await platform.organizer.post(
             f"{show.path}/reschedule", json=TOMORROW | {"revalidate_tickets": True}
         )
         await settle()

@@ -16,9 +16,16 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, quick
+from tests.support.platform import quick, running_platform
 from tests.support.printing import pages_of, text_of
-from tests.support.rescheduling import TRANSFER, Show, a_mailing_host, a_show, mail_text, settle
+from tests.support.rescheduling import (
+    TRANSFER,
+    EventClient,
+    event_with_mail,
+    mail_text,
+    open_event_client,
+    settle,
+)
 from tests.support.site.wallet_settings import configured, wallet_files
 from tests.support.slots import EVENING, item
 from veltrix.console.door.slot_settings import slot_settings
@@ -29,11 +36,11 @@ NOW, EARLIEST = "2031-10-01T10:00", datetime.fromisoformat("2031-10-20T00:00")
 """The clocks go back on 26 October."""
 
 
-def local(moment):
+def format_local(moment):
     return f"{moment:%Y-%m-%dT%H:%M}"
 
 
-def instant(moment):
+def format_with_offset(moment):
     return moment.replace(tzinfo=ZONE).isoformat()
 
 
@@ -56,16 +63,17 @@ class Plan:
         return start + (self.days - 1) * DAY
 
     def event(self, start):
-        last, ticket = self.last_day(start), {"key": "std", "closes_at": instant(start - HOUR)}
+        last, ticket = self.last_day(start), {"key": "std", "closes_at": format_with_offset(start - HOUR)}
         body = EVENING | {
-            "starts_at": local(start),
-            "ends_at": local(last + 8 * HOUR),
+            "starts_at": format_local(start),
+            "ends_at": format_local(last + 8 * HOUR),
             "categories": [ticket],
         }
-        body["windows"] = [{"closes_at": instant(start)}]
+        body["windows"] = [{"closes_at": format_with_offset(start)}]
         if self.days > 1:
             body["days"] = [
-                {"starts_at": local(day), "ends_at": local(day + 8 * HOUR)} for day in (start, last)
+                {"starts_at": format_local(day), "ends_at": format_local(day + 8 * HOUR)}
+                for day in (start, last)
             ]
             ticket["days"] = ["day-2"]
         if self.slot_delay is not None:
@@ -83,7 +91,7 @@ class Plan:
         return datetime.fromtimestamp(first.timestamp() + (0 if self.slot_delay is None else 1800), ZONE)
 
 
-async def behaviour(show, order):
+async def observable_state(show, order):
     event = await show.call("GET")
     return {
         "event": [
@@ -91,7 +99,7 @@ async def behaviour(show, order):
         ],
         "slots": await show.call("GET", "/slots"),
         "links": [link["expires_at"] for link in (await show.call("GET", "/doors"))["links"]],
-        "reminder": (await show.house.ledger.event(show.id)).event.remind_ms(),
+        "reminder": (await show.platform.ledger.event(show.id)).event.remind_ms(),
         "order": [(await show.read(order)).get(name) for name in ("status", "hold_deadline")],
     }
 
@@ -100,7 +108,7 @@ async def behaviour(show, order):
 async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, full):
     """Times, deadlines, slots, links and reminders are equal, and stay so while the events take place."""
     wall_clock.move_to(NOW)
-    async with a_house() as house:
+    async with running_platform() as platform:
         twins = {}
         for seed in range(100 * batch, 100 * batch + (60 if full else 6)):
             plan, twins[seed] = Plan.seeded(seed), []
@@ -110,16 +118,16 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
                     "transfers_in_time": batch < 2,
                 }
                 body["categories"][0]["price"] = {"amount_minor": 2000}
-                show = await a_show(house, body)
+                show = await open_event_client(platform, body)
                 await show.call("POST", "/doors")
                 twins[seed].append((show, await show.order(seats=plan.seats, payment="transfer")))
                 for start in later:
-                    await show.call("POST", "/reschedule", starts_at=local(start))
+                    await show.call("POST", "/reschedule", starts_at=format_local(start))
         for days in 0, 22, 4, 4:
             wall_clock.advance(days * 86_400_000)
             await settle()
             for seed, (moved, created) in twins.items():
-                assert await behaviour(*moved) == await behaviour(*created), f"seed {seed}"
+                assert await observable_state(*moved) == await observable_state(*created), f"seed {seed}"
 
 
 @pytest.fixture(scope="module")
@@ -128,15 +136,17 @@ def wallets(tmp_path_factory):
     return {"apple_passes": settings.apple_passes, "google_passes": settings.google_passes}
 
 
-async def wallet_starts(house, link):
-    with zipfile.ZipFile(io.BytesIO((await house.public.get(f"{link}/apple-wallet/1")).content)) as archive:
+async def wallet_starts(platform, link):
+    with zipfile.ZipFile(
+        io.BytesIO((await platform.public.get(f"{link}/apple-wallet/1")).content)
+    ) as archive:
         apple = json.loads(archive.read("pass.json"))
-    token = (await house.public.get(f"{link}/google-wallet/1")).headers["location"].split(".")[-2]
+    token = (await platform.public.get(f"{link}/google-wallet/1")).headers["location"].split(".")[-2]
     (google,) = json.loads(base64.urlsafe_b64decode(token + "=="))["payload"]["eventTicketClasses"]
     return {"Apple": apple["relevantDate"], "Google": google["dateTime"]["start"]}
 
 
-def in_words(start):
+def date_time_pattern(start):
     return rf"\b{start.day}\s{start:%b}[^:]*{start:%H:%M}"
 
 
@@ -145,34 +155,38 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     """Page, mail, PDF, calendar, wallets, API and door agree after each move."""
     plan = Plan.seeded(seed)
     wall_clock.move_to(NOW)
-    async with a_mailing_host(quick(**wallets), **plan.event(plan.starts[0])) as host:
-        house, show = host.house, Show(host.house, host.event)
+    async with event_with_mail(quick(**wallets), **plan.event(plan.starts[0])) as host:
+        platform, show = host.platform, EventClient(host.platform, host.event)
         order = await show.order(seats=plan.seats)
         link = f"/r/{order['link']}"
         for start in plan.starts[1:]:
             await settle()
-            event = await show.call("POST", "/reschedule", starts_at=local(start))
+            event = await show.call("POST", "/reschedule", starts_at=format_local(start))
         await settle()
         old, new = map(plan.ticket_start, plan.starts[1:])
         mail = mail_text(list(host.mailbox.sent.values())[-1])
-        page = re.sub("<[^>]+>", " ", (await house.public.get(f"{link}/tickets")).text)
+        page = re.sub("<[^>]+>", " ", (await platform.public.get(f"{link}/tickets")).text)
         for text in mail, page:
             assert re.search(
-                rf"New time: \w+ {in_words(new)}.*Instead of \w+ {in_words(old)}", text, re.DOTALL
+                rf"New time: \w+ {date_time_pattern(new)}.*Instead of \w+ {date_time_pattern(old)}",
+                text,
+                re.DOTALL,
             ), text
-        pdf = text_of(pages_of(await house.public.get(f"{link}/tickets.pdf"))[0])
+        pdf = text_of(pages_of(await platform.public.get(f"{link}/tickets.pdf"))[0])
         assert re.search(r"\d\d:\d\d", pdf)[0] == f"{new:%H:%M}" and f" {new.day} {new:%b}" in pdf, pdf
-        starts = await wallet_starts(house, link)
+        starts = await wallet_starts(platform, link)
         (starts["calendar"],) = re.findall(
-            r"DTSTART:(\w+)", (await house.public.get(f"{link}/calendar.ics")).text
+            r"DTSTART:(\w+)", (await platform.public.get(f"{link}/calendar.ics")).text
         )
-        starts["API"] = instant(datetime.fromisoformat((event["days"] or [event])[-1]["starts_at"]))
+        starts["API"] = format_with_offset(
+            datetime.fromisoformat((event["days"] or [event])[-1]["starts_at"])
+        )
         wall_clock.advance(round(new.timestamp() * 1000) - wall_clock.now_ms())
         scan = (await show.scan(order)).raise_for_status().json()
         if plan.slot_delay is not None:
             starts["API"] = (await show.call("GET", "/slots"))["items"][1]["start_time"]
             assert scan["slots"] == ["entry/2"]
-            row = slot_settings((await house.ledger.event(show.id)).event.spec, "en")["rows"]["entry"]
+            row = slot_settings((await platform.ledger.event(show.id)).event.spec, "en")["rows"]["entry"]
             assert row["starts_ms"] + row["length_ms"] == new.timestamp() * 1000, "the door's page"
         seconds = {medium: datetime.fromisoformat(text).timestamp() for medium, text in starts.items()}
         assert seconds == dict.fromkeys(starts, new.timestamp())

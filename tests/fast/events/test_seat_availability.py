@@ -6,71 +6,71 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from tests.support.house import EVENT, POLL_S, a_house
-from tests.support.spots import HALL, THEATRE, moves, party
+from tests.support.platform import EVENT, POLL_S, running_platform
+from tests.support.seats import HALL, THEATRE, moves, party
 from veltrix.events.seat_availability import SeatAvailability
 
 
 @pytest.fixture
-async def house():
-    async with a_house() as opened:
+async def platform():
+    async with running_platform() as opened:
         yield opened
 
 
-async def test_a_slower_buyer_gets_the_nearest_seats_and_changes_them(house):
+async def test_a_slower_buyer_gets_the_nearest_seats_and_changes_them(platform):
     """The order, the plan and the webhook's data show the new seat, and the ticket's code stays."""
-    event = await house.open_event(**THEATRE)
-    await house.register(event, party("Ada", "A/1", "A/2"))
-    created = (await house.register(event, party("Bo", "A/1", "A/2"))).json()
+    event = await platform.open_event(**THEATRE)
+    await platform.register(event, party("Ada", "A/1", "A/2"))
+    created = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()
     seat, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
     assert (seat["spot"], seat["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
-    assert (await house.public.post(f"{path}/spots", json=moves("C/8", first=3))).status_code == 200
-    order = (await house.public.get(path)).json()["registration"]
+    assert (await platform.public.post(f"{path}/spots", json=moves("C/8", first=3))).status_code == 200
+    order = (await platform.public.get(path)).json()["registration"]
     assert (order["seated_apart"], order["seats"][0]["ticket"]) == (True, seat["ticket"])
     assert "wished_spot" not in order["seats"][0]
-    plan = (await house.public.get(f"/v1/events/{event}/spots")).json()
+    plan = (await platform.public.get(f"/v1/events/{event}/spots")).json()
     assert (plan["hall"], list(b64decode(plan["taken"]))) == (HALL, [0b11010000, 0, 1])
     async with asyncio.timeout(30):
-        while '"spot":"Stalls/C/8"' not in (await house.organizer.get("/v1/facts")).text:  # noqa: ASYNC110 - polls
+        while '"spot":"Stalls/C/8"' not in (await platform.organizer.get("/v1/facts")).text:  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)
-    cancelled = (await house.public.post(f"{path}/cancel", json={})).json()
+    cancelled = (await platform.public.post(f"{path}/cancel", json={})).json()
     assert "spot" not in cancelled["registration"]["seats"][0]
 
 
-async def test_unknown_requested_seat_is_rejected_at_its_field(house):
-    refused = await house.register(await house.open_event(**THEATRE), party("Ada", "A/1", "Z/1"))
+async def test_unknown_requested_seat_is_rejected_at_its_field(platform):
+    refused = await platform.register(await platform.open_event(**THEATRE), party("Ada", "A/1", "Z/1"))
     assert [error["field"] for error in refused.json()["errors"]] == ["/seats/1/spot"]
 
 
-async def test_a_changed_plan_sets_capacities_but_keeps_sold_seats(house):
+async def test_a_changed_plan_sets_capacities_but_keeps_sold_seats(platform):
     """The refusal names the row, and a removed area sells nothing more."""
-    event = await house.open_event(hall=HALL + "\n[box]\nD: 1-2")
-    await house.register(event, party("Ada", "C/8"))
+    event = await platform.open_event(hall=HALL + "\n[box]\nD: 1-2")
+    await platform.register(event, party("Ada", "C/8"))
     path = f"/v1/events/{event}"
-    (error,) = (await house.organizer.patch(path, json={"hall": HALL + "x"})).json()["errors"]
+    (error,) = (await platform.organizer.patch(path, json={"hall": HALL + "x"})).json()["errors"]
     assert error["field"] == "/hall"
     assert "C (Stalls)" in error["fault"]
-    changed = (await house.organizer.patch(path, json={"hall": HALL + " 9"})).json()
+    changed = (await platform.organizer.patch(path, json={"hall": HALL + " 9"})).json()
     assert {pool["key"]: pool["capacity"] for pool in changed["pools"]} == {"main": 27, "box": 0}
 
 
-async def test_strangers_see_no_plan_of_a_draft_or_a_secret_venue(house):
+async def test_strangers_see_no_plan_of_a_draft_or_a_secret_venue(platform):
     """The plan is as private as the venue."""
-    draft = (await house.organizer.post("/v1/events", json=EVENT | THEATRE)).json()["id"]
-    assert (await house.public.get(f"/v1/events/{draft}/spots")).status_code == 404
-    secret = await house.open_event(**THEATRE, invited_only=True, hides_details=True)
-    assert (await house.public.get(f"/v1/events/{secret}/spots")).json()["hall"] is None
+    draft = (await platform.organizer.post("/v1/events", json=EVENT | THEATRE)).json()["id"]
+    assert (await platform.public.get(f"/v1/events/{draft}/spots")).status_code == 404
+    secret = await platform.open_event(**THEATRE, invited_only=True, hides_details=True)
+    assert (await platform.public.get(f"/v1/events/{secret}/spots")).json()["hall"] is None
 
 
-async def test_concurrent_readers_share_one_availability_query_per_second(house):
+async def test_concurrent_readers_share_one_availability_query_per_second(platform):
 
     async def taken_spots(event):
         await asyncio.sleep(0)
         return {}
 
-    event = (await house.ledger.event(await house.open_event(**THEATRE))).event
+    event = (await platform.ledger.event(await platform.open_event(**THEATRE))).event
     queries, clock = Mock(taken_spots=AsyncMock(side_effect=taken_spots)), Mock()
-    availability = SeatAvailability(queries, clock, house.service.base.event_cache)
+    availability = SeatAvailability(queries, clock, platform.service.base.event_cache)
     for now_s, reads in (0, 1), (0.9, 1), (1, 2):
         clock.monotonic_s.return_value = now_s
         await asyncio.gather(*(availability.taken(event) for _ in range(20)))

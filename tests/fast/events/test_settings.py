@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from tests.support.domain.partition import event_spec, under_rules
-from tests.support.house import EVENT, a_house
+from tests.support.platform import EVENT, running_platform
 from veltrix.console.setup.event_patches import fields_of, patch_of
 from veltrix.domain.commands import CreateEvent
 from veltrix.domain.events.event import SETTINGS
@@ -17,7 +17,7 @@ from veltrix.schemas.events import EventIn
 every_setting = pytest.mark.parametrize("name", SETTINGS)
 
 
-def other_value(name):
+def non_default_value(name):
     setting = SETTINGS[name]
     if setting.is_switch:
         return not setting.default
@@ -27,10 +27,12 @@ def other_value(name):
 @every_setting
 async def test_a_setting_passes_through_the_api_the_form_and_a_copy(name):
     """A copy omits an unused setting that an earlier release would refuse, and is never archived."""
-    setting, value = SETTINGS[name], other_value(name)
-    async with a_house() as house:
-        plain = (await house.organizer.post("/v1/events", json=EVENT)).json()
-        changed = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "b", name: value})).json()
+    setting, value = SETTINGS[name], non_default_value(name)
+    async with running_platform() as platform:
+        plain = (await platform.organizer.post("/v1/events", json=EVENT)).json()
+        changed = (
+            await platform.organizer.post("/v1/events", json=EVENT | {"slug": "b", name: value})
+        ).json()
     assert (plain[name], changed[name]) == (setting.default, value)
     assert patch_of(fields_of(changed, ("en",)), plain, ("en",)).body == {name: value}
     assert patch_of(fields_of(plain, ("en",)), changed, ("en",)).body == {name: setting.default}
@@ -42,9 +44,9 @@ async def test_a_setting_passes_through_the_api_the_form_and_a_copy(name):
 async def test_a_number_outside_its_range_is_refused(name):
     """The API checks every range. The rules also check those of settings from version 11 on."""
     setting = SETTINGS[name]
-    async with a_house() as house:
+    async with running_platform() as platform:
         for value in (setting.least - 1, setting.most + 1):
-            response = await house.organizer.post("/v1/events", json=EVENT | {name: value})
+            response = await platform.organizer.post("/v1/events", json=EVENT | {name: value})
             assert [error["field"] for error in response.json()["errors"]] == [f"/{name}"]
             if setting.since >= BASE_RULES:
                 assert [fault.field for fault in check_spec(event_spec(**{name: value}))] == [name]
@@ -53,7 +55,7 @@ async def test_a_number_outside_its_range_is_refused(name):
 @every_setting
 def test_a_setting_needs_its_rules_version(name):
     """Version 11 ignores later settings, as its release does."""
-    setting, spec, partition = SETTINGS[name], event_spec(**{name: other_value(name)}), under_rules(11)
+    setting, spec, partition = SETTINGS[name], event_spec(**{name: non_default_value(name)}), under_rules(11)
     assert oldest_rules_for(CreateEvent(spec, "")) == setting.since
     stored = partition.event(partition.create(spec, opened=False)).spec
     assert stored == (event_spec() if setting.since > 11 else spec)

@@ -168,7 +168,7 @@ def test_private_domain_is_accepted_only_if_it_or_its_parent_is_configured():
         assert caught.value.ending in PRIVATE_ENDINGS
 
 
-TYPED = st.one_of(
+TYPED_ADDRESSES = st.one_of(
     st.emails(),
     st.text(max_size=40),
     st.from_regex(r"[^@ ]{1,10}@[a-zäößσς\u200c.]{1,20}", fullmatch=True),
@@ -176,7 +176,7 @@ TYPED = st.one_of(
 )
 
 
-@given(TYPED)
+@given(TYPED_ADDRESSES)
 @example("ΐ@example.org")
 @example("İ@example.org")
 @example("mailto:mailto:a@b.org")

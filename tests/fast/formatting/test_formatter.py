@@ -14,7 +14,7 @@ def formatter(now="2027-01-12T10:00+01:00", language="en", **options):
     return Formatter(language, round(datetime.fromisoformat(now).timestamp() * 1000), **options)
 
 
-def plain(text):
+def with_plain_spaces(text):
     return text.replace("\u00a0", " ")
 
 
@@ -24,8 +24,8 @@ def test_money_has_cents_only_in_columns_or_if_there_are_any():
     assert [fmt.money(minor, "EUR") for minor in (14900, 1250, 0)] == ["€149", "€12.50", "€0"]
     assert fmt.money(-8900, "EUR", column=True) == "\N{MINUS SIGN}€89.00"
     assert fmt.price(0, "EUR") == "Free"
-    assert plain(formatter(language="de").money(100_000, "EUR")) == "1.000 €"
-    assert plain(formatter(language="de").money(1000, "JPY")) == "1.000 JPY"
+    assert with_plain_spaces(formatter(language="de").money(100_000, "EUR")) == "1.000 €"
+    assert with_plain_spaces(formatter(language="de").money(1000, "JPY")) == "1.000 JPY"
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_money_has_cents_only_in_columns_or_if_there_are_any():
     ],
 )
 def test_event_time_has_no_offset_and_a_year_only_if_distant(language, starts, ends, expected):
-    assert plain(formatter(language=language).when(starts, BERLIN, ends)) == expected
+    assert with_plain_spaces(formatter(language=language).when(starts, BERLIN, ends)) == expected
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_event_time_has_no_offset_and_a_year_only_if_distant(language, starts, e
     ],
 )
 def test_date_range_writes_a_shared_month_and_year_once(starts, ends, weekday, expected):
-    assert plain(formatter().days(starts, ends, BERLIN, weekday=weekday)) == expected
+    assert with_plain_spaces(formatter().days(starts, ends, BERLIN, weekday=weekday)) == expected
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -81,9 +81,9 @@ def test_omitting_the_year_never_makes_a_date_ambiguous(language, now):
 )
 def test_a_deadline_never_promises_too_much(end, until, by, in_a_mail):
     """Minutes are rounded down, and the time is left out only if the whole day counts."""
-    assert plain(formatter().deadline(end, BERLIN)) == until
-    assert plain(formatter().deadline(end, BERLIN, "by")) == by
-    assert plain(formatter(read_later=True).deadline(end, BERLIN)) == in_a_mail
+    assert with_plain_spaces(formatter().deadline(end, BERLIN)) == until
+    assert with_plain_spaces(formatter().deadline(end, BERLIN, "by")) == by
+    assert with_plain_spaces(formatter(read_later=True).deadline(end, BERLIN)) == in_a_mail
 
 
 def test_minutes_are_counted_across_the_start_of_summer_time():
@@ -103,8 +103,8 @@ def test_minutes_are_counted_across_the_start_of_summer_time():
     ],
 )
 def test_older_moments_are_written_less_precisely(then, brief, with_time):
-    assert plain(formatter().ago(then, BERLIN)) == brief
-    assert plain(formatter().ago(then, BERLIN, with_time=True)) == with_time
+    assert with_plain_spaces(formatter().ago(then, BERLIN)) == brief
+    assert with_plain_spaces(formatter().ago(then, BERLIN, with_time=True)) == with_time
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import pytest
 
 from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 
-LINK = 'target="_blank" rel="noopener nofollow"'
+LINK_ATTRIBUTES = 'target="_blank" rel="noopener nofollow"'
 
 
 def test_basic_formatting_renders_as_html_and_as_plain_text():
@@ -22,7 +22,7 @@ def test_basic_formatting_renders_as_html_and_as_plain_text():
         "<i>all</i> welcome.</p>",
         "<ul><li>One</li><li>Two</li></ul>",
         "<ol><li>Come</li><li>See</li></ol>",
-        f'<p><a href="https://example.org/map" {LINK}>Map</a></p>',
+        f'<p><a href="https://example.org/map" {LINK_ATTRIBUTES}>Map</a></p>',
     ]
     assert markdown_to_text(text) == (
         "Talks\n\nTwo good days,\nall welcome.\n\n- One\n- Two\n\n1. Come\n2. See\n\nMap (https://example.org/map)"
@@ -78,14 +78,14 @@ def test_text_that_only_resembles_markup_stays_literal(text):
     ],
 )
 def test_urls_and_emails_are_linked_without_trailing_punctuation(text, address, label, rest):
-    assert markdown_to_html(text) == f'<p><a href="{address}" {LINK}>{label}</a>{rest}</p>'
+    assert markdown_to_html(text) == f'<p><a href="{address}" {LINK_ATTRIBUTES}>{label}</a>{rest}</p>'
 
 
 def test_link_cannot_inject_attributes_or_tags():
     html = markdown_to_html('[a"b](https://x.y/"onclick=1) **[c](https://x.y)** https://x.y/"><img src=x>')
     assert "<img" not in html
     assert 'href="https://x.y/"onclick' not in html
-    assert f'<b><a href="https://x.y" {LINK}>c</a></b>' in html
+    assert f'<b><a href="https://x.y" {LINK_ATTRIBUTES}>c</a></b>' in html
 
 
 @pytest.mark.parametrize(
@@ -99,8 +99,8 @@ def test_pathological_input_of_maximum_length_renders_quickly(part):
     assert time.process_time() - begin < 0.5
 
 
-def compact(text):
-    return re.sub(f' {LINK}|\n| align="left"', "", markdown_to_html(text))
+def compact_html(text):
+    return re.sub(f' {LINK_ATTRIBUTES}|\n| align="left"', "", markdown_to_html(text))
 
 
 @pytest.mark.parametrize("bullet", [*"\uf0b7\uf0a7\uf0d8\uf0fc·•●○■◦⁃o§Øü➢-*+–"])
@@ -108,7 +108,7 @@ def compact(text):
 @pytest.mark.parametrize("end", ["\r\n", "\r\n\r\n", "\n\u00a0\n", "\u2028"])
 def test_pasted_bullets_make_one_list(bullet, gap, end):
     text = f"{bullet}{gap}Shoes{end}{bullet}{gap}Water"
-    assert compact(text) == "<ul><li>Shoes</li><li>Water</li></ul>"
+    assert compact_html(text) == "<ul><li>Shoes</li><li>Water</li></ul>"
     assert markdown_to_text(text) == "- Shoes\n- Water"
 
 
@@ -160,7 +160,7 @@ def test_pasted_bullets_make_one_list(bullet, gap, end):
     ],
 )
 def test_markdown_and_word_processor_lists_render_as_expected(text, html):
-    assert compact(text) == html
+    assert compact_html(text) == html
 
 
 def test_plain_text_keeps_the_structure():

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.pasted_values import AMOUNTS, TICKET, decorated, grouped
+from tests.support.platform import person, running_platform
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.formatting.bank_accounts import parse_bic, parse_iban
 from veltrix.formatting.codes import loose_spellings, parse_colour, parse_secret
@@ -108,8 +108,8 @@ def test_tax_number_loses_its_label_but_keeps_its_separators():
 async def test_access_codes_match_however_they_are_pasted():
     """An exact match wins, even if it looks like a label followed by another code."""
     percents = {"EARLY-BIRD": 10, "Code Red": 20, "Red": 30}
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             categories=[{"key": "conf", "title": "Evening", "price": {"amount_minor": 1000}}],
             payment={"at_door": True},
             access_codes=[
@@ -125,23 +125,25 @@ async def test_access_codes_match_however_they_are_pasted():
         }
         for number, (text, minor) in enumerate(typed.items()):
             body = person(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
-            created = (await house.register(event, body)).json()
+            created = (await platform.register(event, body)).json()
             assert created["registration"]["seats"][0]["price"]["amount_minor"] == minor, text
 
 
 async def test_pasted_codes_find_their_registration():
     """A search for a payment reference or a ticket code may have its label."""
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             categories=[{"key": "std", "title": "Evening", "price": {"amount_minor": 1000}}],
             payment={
                 "transfer": {"account_holder": "Club", "iban": f"IBAN: {IBAN}", "bic": "BIC: BYLADEM1001"}
             },
         )
-        orders = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
-        registration = await house.externals.ports.queries.registration(orders[0]["registration"]["id"])
-        ticket = house.signer.ticket(event, registration.seats[0].number, 1)
+        orders = [(await platform.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        registration = await platform.externals.ports.queries.registration(orders[0]["registration"]["id"])
+        ticket = platform.signer.ticket(event, registration.seats[0].number, 1)
         for code in (payment_reference(registration), ticket, ticket[:12]):
             text = decorated(Random(len(code)), code, ("Verwendungszweck: ", "Ref. ", "Code: "))
-            page = (await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})).json()
+            page = (
+                await platform.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})
+            ).json()
             assert [row["id"] for row in page["items"]] == [registration.id], text

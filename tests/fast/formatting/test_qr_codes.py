@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 from veltrix.domain.credentials import Signer, ticket_url
 from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.payment_reference import transfer_code
@@ -80,7 +80,7 @@ def test_code_matches_segno_at_each_version_boundary(characters, longest):
 def test_png_has_segnos_modules_and_a_quiet_zone(length):
     text = "BCD\n002 ü"[:length].ljust(length, "x")
     modules = segno.make_qr(text, error="m", encoding="utf-8", mask=MASK, boost_error=False).matrix
-    side, pixels = len(modules), unpacked(qr_code(text).png())
+    side, pixels = len(modules), decode_png(qr_code(text).png())
     assert len(pixels) == len(pixels[0]) == (side + 2 * QUIET_MODULES) * MODULE_PIXELS
     for y, row in enumerate(pixels):
         for x, pixel in enumerate(row):
@@ -131,10 +131,10 @@ def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
 
 @pytest.mark.parametrize("base_url", ["http://house", f"https://{'long.' * 19}example.org"])
 async def test_pages_render_ticket_codes_without_calling_segno(base_url):
-    async with a_house(quick(base_url=base_url)) as house:
-        event = await house.open_event()
+    async with running_platform(quick(base_url=base_url)) as platform:
+        event = await platform.open_event()
         order = person("Ada", seats=2)
-        created = (await house.register(event, order)).json()
+        created = (await platform.register(event, order)).json()
         links = [
             ticket_url(base_url, created["registration"]["event"], seat["ticket"]).encode()
             for seat in created["registration"]["seats"]
@@ -142,7 +142,7 @@ async def test_pages_render_ticket_codes_without_calling_segno(base_url):
         compute_shared_tables(base_url)
         with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
             for path in (f"/r/{created['link']}", f"/r/{created['link']}/tickets"):
-                page = (await house.public.get(path)).text
+                page = (await platform.public.get(path)).text
                 pictures = re.findall(r'aria-label="[^"]*QR code[^"]*">\s*(<svg.*?</svg>)', page)
                 assert [scan(render(svg)) for svg in pictures] == links
         assert library.call_count == 0
@@ -188,7 +188,7 @@ def scan(png: bytes) -> bytes:
     return barcode.bytes
 
 
-def unpacked(png: bytes) -> list[list[bool]]:
+def decode_png(png: bytes) -> list[list[bool]]:
     """Validate a 1-bit greyscale PNG and return its pixels, with True for white."""
     assert png.startswith(b"\x89PNG\r\n\x1a\n")
     offset, data, size = 8, b"", 0

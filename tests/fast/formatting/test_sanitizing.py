@@ -26,8 +26,8 @@ INVISIBLE = (
     "\u202d\u202e\u2060\u2066\u2067\u2068\u2069\u3164\ufe0e\ufe0f\ufeff\ufffc\U000e0062\U000e0067\U000e007f\U000e0100"
 )
 SPACES = " \t\n\r\x0b\x85\u00a0\u2028\u2029\u3000"
-SEEN = "a1é-éאָبنकกᠠ漢가\u1100\u1161👩🏽🏴❤☠\U00010d50\U0001fae9"
-TEXTS = st.text(st.sampled_from(INVISIBLE + SPACES + SEEN), max_size=14)
+VISIBLE = "a1é-éאָبنकกᠠ漢가\u1100\u1161👩🏽🏴❤☠\U00010d50\U0001fae9"
+TEXTS = st.text(st.sampled_from(INVISIBLE + SPACES + VISIBLE), max_size=14)
 LINE_ENDS = re.compile("[\n\r\x0b\x0c\x85\u2028\u2029]")
 BREAKS = re.compile("[\t\n\r\x0b\x0c\x85\u2028\u2029]")
 
@@ -102,10 +102,10 @@ def test_sanitizing_keeps_visible_characters_in_order_and_adds_none(text):
         (sanitize_line(text), BREAKS.sub(" ", text)),
         (sanitize_multiline(text), LINE_ENDS.sub("\n", text)),
     ):
-        assert [char for char in cleaned if char in SEEN] == [char for char in text if char in SEEN]
+        assert [char for char in cleaned if char in VISIBLE] == [char for char in text if char in VISIBLE]
         rest = iter(before)
         assert all(char in rest for char in cleaned)
-    assert has_visible_text(text) == any(char in SEEN for char in text)
+    assert has_visible_text(text) == any(char in VISIBLE for char in text)
 
 
 @given(st.text(max_size=40))

@@ -10,16 +10,16 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.house import a_house
 from tests.support.imports.files import send
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import PRICES, Player, Setup
 from tests.support.notification.mails import CONFIRMED, event, mail_text, registration
+from tests.support.platform import running_platform
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Arranged, Arrangement
 
 
-async def imported(transport, kind, query):
+async def import_one_person(transport, kind, query):
     """Set up an event or series, import one person and return the scenario's `Player`."""
     player = Player(transport, Setup(kind, "100 % refund", 120, 14), 1)
     await player.set_up()
@@ -46,7 +46,7 @@ async def imported(transport, kind, query):
 def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
 
     async def scenario(transport):
-        player = await imported(transport, "event", f"mail=false{query}")
+        player = await import_one_person(transport, "event", f"mail=false{query}")
         for _ in range(8):
             transport.skip(timedelta(days=3))
             await player.observe()
@@ -59,7 +59,7 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
 def test_arrangement_is_kept_when_rebooking(arrangement, due_minor):
 
     async def scenario(transport):
-        player = await imported(transport, "series", f"arrangement={arrangement}")
+        player = await import_one_person(transport, "series", f"arrangement={arrangement}")
         (old,) = player.snapshot.registrations
         await player.require(
             "POST", f"/v1/registrations/{old.id}/other-dates", {"event": player.events[1].id}
@@ -74,7 +74,7 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
     """The invoice would state a price of zero."""
 
     async def scenario(transport):
-        player = await imported(transport, "event", "arrangement=paid_elsewhere")
+        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
         (entry,) = player.snapshot.registrations
         return (await player.act(None, f"/v1/registrations/{entry.id}/invoices", {})).problem
 
@@ -85,7 +85,7 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
 def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind):
 
     async def scenario(transport):
-        player = await imported(transport, kind, "arrangement=paid_elsewhere")
+        player = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
         player.sightings.clear()
         await player.require("POST", f"/v1/events/{player.events[0].id}/cancel", {})
         await player.observe()
@@ -100,7 +100,7 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
 def test_the_mail_about_a_cancelled_order_says_who_refunds():
 
     async def scenario(transport):
-        player = await imported(transport, "event", "arrangement=paid_elsewhere")
+        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
         player.sightings.clear()
         (entry,) = player.snapshot.registrations
         await player.require("POST", f"/v1/registrations/{entry.id}/cancel", {})
@@ -114,8 +114,8 @@ def test_the_mail_about_a_cancelled_order_says_who_refunds():
 
 def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
     order = registration(CONFIRMED)
-    seat = replace(order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
-    text = mail_text(NoticeKind.CONFIRMED, replace(order, seats=(seat,)), event(), 1, "{{ seats }}")
+    ticket = replace(order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
+    text = mail_text(NoticeKind.CONFIRMED, replace(order, seats=(ticket,)), event(), 1, "{{ seats }}")
     assert "already paid" in text and "free" not in text
 
 
@@ -131,11 +131,11 @@ def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
 )
 async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, rows, recorded_minor):
     """If the amount could be per ticket or per order, the event's own price is recorded instead."""
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
-        event_id = await house.open_event(categories=[ticket], payment={"at_door": True})
+        event_id = await platform.open_event(categories=[ticket], payment={"at_door": True})
         lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]
-        (report,), _ = await send(house, event_id, "\n".join(lines))
-        order = await house.ledger.registration(report["registration"])
+        (report,), _ = await send(platform, event_id, "\n".join(lines))
+        order = await platform.ledger.registration(report["registration"])
     assert sum(seat.covered_minor for seat in order.seats) == recorded_minor

@@ -9,16 +9,16 @@ from random import Random
 import msgspec
 import pytest
 
-from tests.support.house import a_house
 from tests.support.imports.files import preview, report_of
 from tests.support.imports.sheets import delimited
+from tests.support.platform import running_platform
 from veltrix.spreadsheets.list_reader import inspect_import_file, read_import_file
 from veltrix.spreadsheets.reader_protocol import FileOverview, ParsedRow, ReadOptions
 
 INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
 
 
-def run(task, rows, **options):
+def run_task(task, rows, **options):
     options = ReadOptions({"std": ["Regular"], "low": ["Ermäßigt"]}, [], 100, category="std", **options)
     output = BytesIO()
     task(BytesIO(msgspec.json.encode(options) + b"\n" + delimited(rows).encode()), output, "")
@@ -27,20 +27,20 @@ def run(task, rows, **options):
 
 def parsed_rows(rows):
     """Parse the rows with the automatically suggested column mapping."""
-    overview = msgspec.json.decode(run(inspect_import_file, rows)[0], type=FileOverview)
+    overview = msgspec.json.decode(run_task(inspect_import_file, rows)[0], type=FileOverview)
     columns = {column.column: column.field for column in overview.columns if column.field}
-    lines = run(read_import_file, rows, columns=columns, seats_max=10)[1:]
+    lines = run_task(read_import_file, rows, columns=columns, seats_max=10)[1:]
     return [msgspec.json.decode(line, type=ParsedRow) for line in lines]
 
 
-def imported(rows):
+def imported_people(rows):
     """Return the name, e-mail address and ticket count of each importable row."""
     parsed = parsed_rows(rows)
     bodies = [json.loads(bytes(row.body)) for row in parsed if not row.left_out and not row.faults]
     return [(body["contact"]["name"], body["contact"]["email"], len(body["seats"])) for body in bodies]
 
 
-def table(text):
+def parse_table(text):
     """Split a compact table, in which `|` separates rows and `;` separates cells."""
     return [line.split(";") for line in text.split("|")]
 
@@ -79,12 +79,12 @@ OTHER_CELLS = [("ja", "nein"), ("Yes", ""), ("2", "1"), ("Ermäßigt", "Normal")
 def test_unrelated_columns_never_change_who_is_imported(seed):
     random = Random(seed)
     for _ in range(100):
-        rows = table(random.choice(LISTS))
+        rows = parse_table(random.choice(LISTS))
         for heading in random.sample(OTHER_HEADINGS, random.randint(1, 4)):
             index = random.randint(0, len(rows[0]))
             for row, cell in zip(rows, (heading, *random.choice(OTHER_CELLS)), strict=True):
                 row.insert(index, cell)
-        assert [person[:2] for person in imported(rows)] == [INA, TOM], rows
+        assert [person[:2] for person in imported_people(rows)] == [INA, TOM], rows
 
 
 CANCELLED = (
@@ -130,20 +130,22 @@ def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
 )
 def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
     """Under a heading about tickets, the organizer is asked about unknown names."""
-    rows = [row + extra_cells for row, extra_cells in zip(table(LISTS[0]), table(column), strict=True)]
+    rows = [
+        row + extra_cells for row, extra_cells in zip(parse_table(LISTS[0]), parse_table(column), strict=True)
+    ]
     assert [json.loads(bytes(row.body))["seats"][0]["category"] for row in parsed_rows(rows)] == tickets
 
 
 @pytest.mark.parametrize("chosen", [{}, {"D": "paid"}])
 def test_an_unpaid_order_is_never_free(chosen):
     """This holds whether or not the organizer maps the column with the payment status."""
-    rows = table(
+    rows = parse_table(
         "Attendee #;Name;Email;Order Type;Total Paid|"
         "1;Ina Berg;ina@example.org;Pay at the Door - Payment Not Received;0.00|"
         "2;Tom Wolf;tom@example.org;Eventbrite Completed;25.00|3;Eva Lind;eva@example.org;Free Order;0.00"
     )
     columns = {"B": "name", "C": "email", "E": "price"} | chosen
-    lines = run(read_import_file, rows, columns=columns, arrangement="pay_later")[1:]
+    lines = run_task(read_import_file, rows, columns=columns, arrangement="pay_later")[1:]
     arrangements = [msgspec.json.decode(line, type=ParsedRow).arrangement for line in lines]
     assert arrangements == ["pay_later", "paid_elsewhere", "free"]
 
@@ -178,24 +180,27 @@ def test_an_unpaid_order_is_never_free(chosen):
     ],
 )
 def test_head_counts_and_rsvp_answers_determine_the_number_of_tickets(columns, tickets):
-    rows = [row + extra_cells for row, extra_cells in zip(table(LISTS[0]), table(columns), strict=True)]
+    rows = [
+        row + extra_cells
+        for row, extra_cells in zip(parse_table(LISTS[0]), parse_table(columns), strict=True)
+    ]
     expected = [(*person, count) for person, count in zip((INA, TOM), tickets, strict=True) if count]
-    assert imported(rows) == expected
+    assert imported_people(rows) == expected
 
 
 def test_missing_name_falls_back_to_the_buyer_or_the_email_address():
-    rows = table("Name;Email;Buyer|;ina@example.org;Ina Berg|;tom@example.org;")
-    assert imported(rows) == [(*INA, 1), (TOM[1], TOM[1], 1)]
+    rows = parse_table("Name;Email;Buyer|;ina@example.org;Ina Berg|;tom@example.org;")
+    assert imported_people(rows) == [(*INA, 1), (TOM[1], TOM[1], 1)]
 
 
 def test_pretix_positions_export_is_read_without_its_position_column():
     """The column "Variante" must not be mistaken for the name."""
-    rows = table(
+    rows = parse_table(
         "Bestellnummer;Status;E-Mail;Produkt;Variante;Name Teilnehmer*in|"
         "A;ausstehend;ina@example.org;Ticket;Ermäßigt;Ina Berg|"
         "B;bezahlt;tom@example.org;Ticket;Regular;Tom Wolf"
     )
-    assert imported(rows) == [(*INA, 1), (*TOM, 1)]
+    assert imported_people(rows) == [(*INA, 1), (*TOM, 1)]
 
 
 @pytest.mark.parametrize(
@@ -221,12 +226,12 @@ def test_pretix_positions_export_is_read_without_its_position_column():
 )
 async def test_the_preview_mentions_part_payments_and_unused_columns(headings, cells, warning):
     """The row is imported all the same."""
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         ticket = {"key": "std", "price": {"amount_minor": 2500}}
-        event = await house.open_event(categories=[ticket], payment={"at_door": True})
+        event = await platform.open_event(categories=[ticket], payment={"at_door": True})
         content = f"Name;Email;{headings}\nIna Berg;ina@example.org;{cells}\n".encode()
-        (row,) = await report_of(house, (await preview(house, event, content))[1])
+        (row,) = await report_of(platform, (await preview(platform, event, content))[1])
         explanation = row.get("explanation", "")
         assert row["result"] == "accepted"
         assert explanation.startswith(warning) and bool(explanation) == bool(warning)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.imports.files import preview, report_of, send
 from tests.support.imports.sheets import XLSX
+from tests.support.platform import person, running_platform
 
 EVENT = {
     "pools": [{"key": "main", "capacity": 40}],
@@ -25,13 +25,13 @@ EVENT = {
         ]
     },
 }
-GIVEN = {"days": ["sat", "sun"], "born": "1990-12-24", "zip": "01067", "rules": True}
+ANSWERS = {"days": ["sat", "sun"], "born": "1990-12-24", "zip": "01067", "rules": True}
 
 
-async def filled(house):
+async def create_populated_event(platform):
     """Create an event with a family, a single attendee and a cancelled registration."""
-    event = await house.open_event(**EVENT)
-    family = person("Ada", answers=GIVEN) | {
+    event = await platform.open_event(**EVENT)
+    family = person("Ada", answers=ANSWERS) | {
         "seats": [
             {"category": "std", "addons": ["dinner"], "answers": {"phone": "+49 170 1"}},
             {"category": "std", "attendee": {"name": "Bo King"}},
@@ -43,29 +43,31 @@ async def filled(house):
         ],
         "metadata": {"Remark": "needs a wheelchair place"},
     }
-    assert (await house.register(event, family)).status_code == 201
-    assert (await house.register(event, person("Di", answers={"zip": "1234"}))).status_code == 201
-    link = (await house.register(event, person("Eve"))).json()["link"]
-    await house.public.post(f"/v1/registrations/{link}/cancel")
+    assert (await platform.register(event, family)).status_code == 201
+    assert (await platform.register(event, person("Di", answers={"zip": "1234"}))).status_code == 201
+    link = (await platform.register(event, person("Eve"))).json()["link"]
+    await platform.public.post(f"/v1/registrations/{link}/cancel")
     return event
 
 
 async def test_readable_export_by_ticket_imports_with_orders_kept_together():
-    async with a_house() as house:
-        event = await filled(house)
+    async with running_platform() as platform:
+        event = await create_populated_event(platform)
         path = f"/v1/events/{event}/export?format=readable&by=seat&status=confirmed"
-        exported = (await house.organizer.get(path)).content
-        other = await house.open_event(**EVENT, slug="next")
-        rows, _ = await send(house, other, exported, XLSX)
+        exported = (await platform.organizer.get(path)).content
+        other = await platform.open_event(**EVENT, slug="next")
+        rows, _ = await send(platform, other, exported, XLSX)
         assert [row["result"] for row in rows] == ["accepted", "accepted"], rows
-        assert [(name, seats) for name, _, _, seats in await content(house, other)] == [
-            (name, seats) for name, _, _, seats in await content(house, event)
+        assert [(name, seats) for name, _, _, seats in await confirmed_orders(platform, other)] == [
+            (name, seats) for name, _, _, seats in await confirmed_orders(platform, event)
         ]
 
 
-async def content(house, event):
+async def confirmed_orders(platform, event):
     """Return the data of the confirmed registrations, without ids and times."""
-    orders = (await house.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")).json()["items"]
+    orders = (await platform.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")).json()[
+        "items"
+    ]
     return [
         (
             order["contact"]["name"], order["answers"], order["metadata"],
@@ -78,21 +80,21 @@ async def content(house, event):
 @pytest.mark.parametrize("file_format", ["csv", "excel", "xlsx"])
 @pytest.mark.parametrize("by", ["registration", "seat"])
 async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(file_format, by):
-    async with a_house() as house:
-        event = await filled(house)
+    async with running_platform() as platform:
+        event = await create_populated_event(platform)
         path = f"/v1/events/{event}/export?format={file_format}&by={by}"
         exported, media_type = (
-            (await house.organizer.get(path)).content,
+            (await platform.organizer.get(path)).content,
             XLSX if file_format == "xlsx" else "text/csv",
         )
-        before = await content(house, event)
-        rows, last_line = await send(house, event, exported, media_type)
+        before = await confirmed_orders(platform, event)
+        rows, last_line = await send(platform, event, exported, media_type)
         assert last_line.get("summary", last_line).get("accepted") == 0, (rows, last_line)
-        assert await content(house, event) == before
-        other = await house.open_event(**EVENT, slug="next")
-        rows, last_line = await send(house, other, exported, media_type)
+        assert await confirmed_orders(platform, event) == before
+        other = await platform.open_event(**EVENT, slug="next")
+        rows, last_line = await send(platform, other, exported, media_type)
         assert [row["result"] for row in rows] == ["accepted", "accepted", "refused"], rows
-        after = await content(house, other)
+        after = await confirmed_orders(platform, other)
         if by == "seat":
             assert after == before
         else:
@@ -105,11 +107,11 @@ async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(f
 async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
     """The person is registered, and uploads the file later."""
     question = {"key": "permit", "label": "Permit", "kind": "file", "scope": "seat", "required": True}
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(form={"questions": [question]})
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(form={"questions": [question]})
         (row,), _ = await send(
-            house, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
+            platform, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
         )
     assert row["result"] == "accepted", row
 
@@ -119,17 +121,17 @@ async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
 async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by, language):
     """The organizer keeps the suggested columns, and says that people without a remark paid elsewhere."""
     ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         event, copy = [
-            await house.open_event(slug=slug, categories=[ticket], payment={"at_door": True})
+            await platform.open_event(slug=slug, categories=[ticket], payment={"at_door": True})
             for slug in ("first", "copy")
         ]
-        await send(house, event, "Name,Email,Paid\nAda,a@example.org,yes\nBo,b@example.org,no\n")
+        await send(platform, event, "Name,Email,Paid\nAda,a@example.org,yes\nBo,b@example.org,no\n")
         path = f"/v1/events/{event}/export?format=readable&by={by}"
-        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
-        _, job = await preview(house, copy, exported, XLSX, arrangement="paid_elsewhere")
-        settled, unpaid = await report_of(house, job)
+        exported = (await platform.organizer.get(path, headers={"accept-language": language})).content
+        _, job = await preview(platform, copy, exported, XLSX, arrangement="paid_elsewhere")
+        settled, unpaid = await report_of(platform, job)
     assert settled["person"]["arrangement"] in ("paid_elsewhere", "free"), settled
     assert unpaid["result"] == settled["result"], unpaid
     assert not unpaid["person"].get("arrangement"), unpaid
@@ -146,19 +148,19 @@ async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, p
         ticket = {"key": "std", "price": {"amount_minor": amount_minor, "currency": "EUR"}}
         return {"categories": [ticket], "payment": {"at_door": True} if amount_minor else None}
 
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**priced(price_minor))
-        copy = await house.open_event(slug="copy", **priced(5000))
-        order = (await house.register(event, person(seats=2))).json()["registration"]["id"]
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**priced(price_minor))
+        copy = await platform.open_event(slug="copy", **priced(5000))
+        order = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
         if price_minor:
-            await house.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 8000})
+            await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 8000})
         path = f"/v1/events/{event}/export?format=readable&by=seat"
-        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
-        await house.organizer.post(
+        exported = (await platform.organizer.get(path, headers={"accept-language": language})).content
+        await platform.organizer.post(
             f"/v1/events/{copy}/imports?arrangement=pay_later",
             content=exported,
             headers={"content-type": XLSX},
         )
-        (imported,) = (await house.organizer.get(f"/v1/events/{copy}/registrations")).json()["items"]
+        (imported,) = (await platform.organizer.get(f"/v1/events/{copy}/registrations")).json()["items"]
     assert imported["payment"]["due_minor"] == due_minor

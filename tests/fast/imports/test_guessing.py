@@ -5,20 +5,20 @@ import zipfile
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house
+from tests.support.console.browsing import running_console
 from tests.support.imports.files import ROOM, report_of, send
+from tests.support.platform import running_platform
 
 SHOP = {"categories": [{"key": "std", "price": {"amount_minor": 2000}}], "payment": {"at_door": True}, **ROOM}
 
 
-def listing(heading, *cells):
+def build_csv(heading, *cells):
     rows = (f"Ina Berg,p{number}@example.org,{cell}" for number, cell in enumerate(cells))
     return "\n".join([f"Name,Email,{heading}", *rows]).encode()
 
 
-async def amounts_due(house, event):
-    orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+async def amounts_due(platform, event):
+    orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
     orders.sort(key=lambda order: order["contact"]["email"])
     return [order.get("payment", {}).get("due_minor", 0) for order in orders]
 
@@ -26,39 +26,39 @@ async def amounts_due(house, event):
 @pytest.mark.parametrize(
     ("content", "guess", "due"),
     [
-        (listing("Quantity,Amount paid", "1,20.00", "3,12.50", "3,€45"), "headings", [0, 4750, 1500]),
-        (listing("Status,Amount paid", "partially paid,5", "paid,15"), "headings", [1500, 0]),
-        (listing("Anzahlung", "5"), "cells", [1500]),
-        (listing("Status,Paid", "Active,yes", "Pending,"), "headings", [0]),
-        (listing("Status,Paid", "Active,yes", "Pending,"), "none", [2000, 2000]),
-        (listing("How many of you are attending?", "3"), "headings", [2000]),
-        (listing("Status", "Tier B"), "headings", [2000]),
-        (listing("Status", "Tier B"), "cells", []),
+        (build_csv("Quantity,Amount paid", "1,20.00", "3,12.50", "3,€45"), "headings", [0, 4750, 1500]),
+        (build_csv("Status,Amount paid", "partially paid,5", "paid,15"), "headings", [1500, 0]),
+        (build_csv("Anzahlung", "5"), "cells", [1500]),
+        (build_csv("Status,Paid", "Active,yes", "Pending,"), "headings", [0]),
+        (build_csv("Status,Paid", "Active,yes", "Pending,"), "none", [2000, 2000]),
+        (build_csv("How many of you are attending?", "3"), "headings", [2000]),
+        (build_csv("Status", "Tier B"), "headings", [2000]),
+        (build_csv("Status", "Tier B"), "cells", []),
     ],
 )
 async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
     """A part payment leaves the rest due."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        rows, _ = await send(house, event, content, query=f"?guess={guess}")
-        assert await amounts_due(house, event) == due
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        rows, _ = await send(platform, event, content, query=f"?guess={guess}")
+        assert await amounts_due(platform, event) == due
         assert rows and all(row.get("warnings") or row.get("errors") for row in rows)
 
 
 async def test_the_organizer_maps_statuses():
     """Rows with an unknown status that the organizer does not map are skipped."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event, member = await house.open_event(**SHOP), await browser()
-        content = listing("RSVP", "Accepted", "Maybe", "Tier A", "Tier B", "")
-        upload = await house.organizer.post(
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event, member = await platform.open_event(**SHOP), await browser()
+        content = build_csv("RSVP", "Accepted", "Maybe", "Tier A", "Tier B", "")
+        upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
         )
         assert "“Tier B” becomes" in await member.open(f"/console/events/{event}/lists/{upload.json()['id']}")
         columns = {"column.A": "name", "column.B": "email", "column.C": "status"}
         await member.send(columns | {"status.C.1": "attending", "status.C.2": "paid", "status.C.3": ""})
-        rows = await report_of(house, {"id": member.page.url.path.rpartition("/")[2]})
+        rows = await report_of(platform, {"id": member.page.url.path.rpartition("/")[2]})
         assert [row["result"] for row in rows] == ["accepted"] * 3 + ["refused"] * 2
         assert rows[2]["person"]["arrangement"] == "paid_elsewhere"
 
@@ -67,8 +67,10 @@ async def test_zipped_form_export_warns_about_contradicting_answers():
     """Google Forms zips its CSV file, and has a row for each time that somebody answers."""
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
-        archive.writestr("Dinner.csv", listing("RSVP", "Yes", "Yes") + b"\nIna Berg,P0@example.org,No")
-    async with a_house() as house:
-        await house.adopted()
-        rows, _ = await send(house, await house.open_event(**SHOP), packed.getvalue(), query="?guess=cells")
+        archive.writestr("Dinner.csv", build_csv("RSVP", "Yes", "Yes") + b"\nIna Berg,P0@example.org,No")
+    async with running_platform() as platform:
+        await platform.adopted()
+        rows, _ = await send(
+            platform, await platform.open_event(**SHOP), packed.getvalue(), query="?guess=cells"
+        )
         assert ["'No' in another row" in str(row) for row in rows] == [True, False, False]

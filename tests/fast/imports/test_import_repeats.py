@@ -6,88 +6,90 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.imports.files import LIST, ROOM, ndjson, people, send
 from tests.support.imports.sheets import column
+from tests.support.platform import person, running_platform
 
 NDJSON = "application/x-ndjson"
 
 
 async def test_reimporting_an_extended_list_registers_only_new_people():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
-        await send(house, event, LIST)
-        rows, last_line = await send(house, event, b"Name,Email,Ticket\nEve,e@example.org,std\n" + LIST[18:])
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
+        await send(platform, event, LIST)
+        rows, last_line = await send(
+            platform, event, b"Name,Email,Ticket\nEve,e@example.org,std\n" + LIST[18:]
+        )
         assert column(rows, "refusal") == [None, "already_registered", "already_registered"]
         assert last_line["summary"]["accepted"] == 1
-        assert len(await people(house, event)) == 3
+        assert len(await people(platform, event)) == 3
 
 
 async def test_duplicates_are_detected_in_json_imports():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
         content = ndjson(person("Ada"), person("Byron"))
-        await send(house, event, content, NDJSON)
-        rows, _ = await send(house, event, content, NDJSON)
+        await send(platform, event, content, NDJSON)
+        rows, _ = await send(platform, event, content, NDJSON)
         assert column(rows, "refusal") == ["already_registered"] * 2
 
 
 async def test_concurrent_imports_of_one_list_register_nobody_twice():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
-        await asyncio.gather(*(send(house, event, LIST) for _ in range(2)))
-        assert len(await people(house, event)) == 2
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
+        await asyncio.gather(*(send(platform, event, LIST) for _ in range(2)))
+        assert len(await people(platform, event)) == 2
 
 
 async def test_shared_address_or_repeated_row_within_a_list_is_not_a_duplicate():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
         rows = b"Ada,family@example.org,std\nByron,family@example.org,std\nAda,family@example.org,std\n"
         for accepted in (3, 0):
-            _, last_line = await send(house, event, b"Name,Email,Ticket\n" + rows)
+            _, last_line = await send(platform, event, b"Name,Email,Ticket\n" + rows)
             assert last_line["summary"]["accepted"] == accepted
-        _, last_line = await send(house, event, b"Name,Email,Ticket\nAda,family@example.org,vip\n")
+        _, last_line = await send(platform, event, b"Name,Email,Ticket\nAda,family@example.org,vip\n")
         assert last_line["summary"]["accepted"] == 1  # another ticket
 
 
 async def test_duplicate_is_detected_after_its_name_or_ticket_type_changed():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
-        rows, _ = await send(house, event, LIST)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
+        rows, _ = await send(platform, event, LIST)
         ada, byron = (f"/v1/registrations/{row['registration']}" for row in rows)
-        changed = await house.organizer.patch(ada, json={"contact": {"name": "Augusta"}})
+        changed = await platform.organizer.patch(ada, json={"contact": {"name": "Augusta"}})
         assert changed.status_code == 200, changed.text
-        moved = await house.organizer.post(f"{byron}/move", json={"seat": 2, "category": "vip"})
+        moved = await platform.organizer.post(f"{byron}/move", json={"seat": 2, "category": "vip"})
         assert moved.status_code == 200, moved.text
-        rows, _ = await send(house, event, LIST)
+        rows, _ = await send(platform, event, LIST)
         assert column(rows, "refusal") == ["already_registered"] * 2
 
 
 async def test_cancelled_person_is_reimported_only_on_request():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
-        (first, _), _ = await send(house, event, LIST)
-        await house.organizer.post(f"/v1/registrations/{first['registration']}/cancel")
-        rows, _ = await send(house, event, LIST)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
+        (first, _), _ = await send(platform, event, LIST)
+        await platform.organizer.post(f"/v1/registrations/{first['registration']}/cancel")
+        rows, _ = await send(platform, event, LIST)
         assert column(rows, "status") == ["cancelled", "confirmed"]
         assert "again=cancelled" in rows[0]["errors"][0]["remedy"]
         for accepted in (1, 0):
-            _, last_line = await send(house, event, LIST, query="?again=cancelled")
+            _, last_line = await send(platform, event, LIST, query="?again=cancelled")
             assert last_line["summary"]["accepted"] == accepted
 
 
 async def test_dry_run_predicts_the_import_and_registers_nobody():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 2}], waitlist={"size": 1})
-        await send(house, event, b"Name,Email,Ticket\nAda,a@example.org,std\n")
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 2}], waitlist={"size": 1})
+        await send(platform, event, b"Name,Email,Ticket\nAda,a@example.org,std\n")
         content = LIST + b"Eve,e@example.org,std\nKid,kid,std\nZoe,z@example.org,vip\n"
-        predicted, last_line = await send(house, event, content, query="?dry_run=true")
+        predicted, last_line = await send(platform, event, content, query="?dry_run=true")
         assert last_line["dry_run"] is True
         assert column(predicted, "result") == ["refused", "accepted", "accepted", "invalid", "refused"]
         assert column(predicted, "status") == ["confirmed", "confirmed", "waitlisted", None, None]
         assert predicted[4]["refusal"] == "waitlist_full"
-        assert len(await people(house, event)) == 1
-        actual, _ = await send(house, event, content)
+        assert len(await people(platform, event)) == 1
+        actual, _ = await send(platform, event, content)
         for name in ("row", "result", "status", "refusal"):
             assert column(actual, name) == column(predicted, name)
 
@@ -95,8 +97,8 @@ async def test_dry_run_predicts_the_import_and_registers_nobody():
 @pytest.mark.parametrize("query", ["dry_run=maybe", "dryrun=true", "unknown_columns=drop", "again=all"])
 async def test_options_that_are_not_known_are_refused(query):
     """A misspelt `dry_run` must not result in a real import."""
-    async with a_house() as house:
-        event = await house.open_event()
-        _, problem = await send(house, event, LIST, query=f"?{query}")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        _, problem = await send(platform, event, LIST, query=f"?{query}")
         assert problem["status"] == 400
-        assert await people(house, event) == []
+        assert await people(platform, event) == []

@@ -6,17 +6,17 @@ import asyncio
 
 import pytest
 
-from tests.support.house import EVENT, a_house, lines, person, quick
 from tests.support.imports.files import ndjson
+from tests.support.platform import EVENT, lines, person, quick, running_platform
 
-BIG = {"pools": [{"key": "main", "capacity": 3}], "waitlist": {"size": 1}}
+THREE_SEATS = {"pools": [{"key": "main", "capacity": 3}], "waitlist": {"size": 1}}
 NDJSON = {"content-type": "application/x-ndjson"}
 CSV = {"content-type": "text/csv; charset=utf-8"}
 
 
-async def imported(house, event, content, headers=NDJSON, **extra_headers):
+async def run_import(platform, event, content, headers=NDJSON, **extra_headers):
     """Post an import, and return the report's rows and its final summary line."""
-    response = await house.organizer.post(
+    response = await platform.organizer.post(
         f"/v1/events/{event}/imports", content=content, headers=headers | extra_headers
     )
     assert response.status_code == 200, response.text
@@ -26,10 +26,10 @@ async def imported(house, event, content, headers=NDJSON, **extra_headers):
 
 
 async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
-    async with a_house() as house:
-        event = await house.open_event(**BIG)
-        rows, last_line = await imported(
-            house,
+    async with running_platform() as platform:
+        event = await platform.open_event(**THREE_SEATS)
+        rows, last_line = await run_import(
+            platform,
             event,
             ndjson(
                 person("A", 2),
@@ -52,40 +52,42 @@ async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
         assert last_line["summary"] == {
             "rows": 6, "accepted": 3, "refused": 1, "undecided": 0, "invalid": 2, "failed": 0,
         }  # fmt: skip
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=1")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations?limit=1")).json()["items"]
         assert row["source"] == "import"
 
 
 async def test_import_is_replayed_under_the_same_idempotency_key():
-    async with a_house() as house:
-        event = await house.open_event(**BIG)
+    async with running_platform() as platform:
+        event = await platform.open_event(**THREE_SEATS)
         content = ndjson(person("A"), person("B"))
-        first, last_line = await imported(house, event, content)
-        again, _ = await imported(house, event, content, **{"idempotency-key": last_line["idempotency_key"]})
+        first, last_line = await run_import(platform, event, content)
+        again, _ = await run_import(
+            platform, event, content, **{"idempotency-key": last_line["idempotency_key"]}
+        )
         assert [row["registration"] for row in first] == [row["registration"] for row in again]
         assert [row["replayed"] for row in again] == [True, True]
-        other, _ = await imported(
-            house, event, ndjson(person("Z")), **{"idempotency-key": last_line["idempotency_key"]}
+        other, _ = await run_import(
+            platform, event, ndjson(person("Z")), **{"idempotency-key": last_line["idempotency_key"]}
         )
         assert other[0]["problem"].endswith("key_reused")
 
 
 async def test_csv_is_imported_by_its_columns():
     """Columns are found by name; seats, answers and metadata are read from them."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {"questions": [{"key": "diet", "label": "?"}, {"key": "ok", "label": "?", "kind": "boolean"}]}
-        event = await house.open_event(**BIG, form=form)
+        event = await platform.open_event(**THREE_SEATS, form=form)
         content = (
             "\ufeffemail,name,categories,answers.diet,answers.ok,metadata.table,locale,form_version\r\n"
             'ada@example.org,"Lovelace, Ada",std vip,\'=none,TRUE,7,de,1\r\n'
             "\r\n"
             "eve@example.org,Eve,std,,,,,x\r\n"
         )
-        rows, _ = await imported(house, event, content.encode(), CSV)
+        rows, _ = await run_import(platform, event, content.encode(), CSV)
         assert [row["row"] for row in rows] == [1, 3]
         assert [row["result"] for row in rows] == ["accepted", "invalid"]
         assert rows[1]["errors"][0]["field"] == "/form_version"
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"] == {"name": "Lovelace, Ada", "email": "ada@example.org", "locale": "de"}
         assert [seat["category"] for seat in row["seats"]] == ["std", "vip"]
         assert row["answers"] == {"diet": "=none", "ok": True}
@@ -93,52 +95,52 @@ async def test_csv_is_imported_by_its_columns():
 
 
 async def test_unknown_ticket_type_error_lists_ticket_titles_without_addons():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             categories=[{"key": "std", "title": "Regular"}, {"key": "eat", "title": "Dinner", "addon_to": []}]
         )
-        rows, _ = await imported(house, event, "Name,Email,Ticket\nAda,ada@example.org,Student\n", CSV)
+        rows, _ = await run_import(platform, event, "Name,Email,Ticket\nAda,ada@example.org,Student\n", CSV)
         assert rows[0]["errors"][0]["remedy"] == "use one of: Regular"
 
 
 @pytest.mark.parametrize("separator", [";", "\t"])
 async def test_csv_may_be_separated_by_semicolons_or_tabs(separator):
-    async with a_house() as house:
-        event = await house.open_event(**BIG)
+    async with running_platform() as platform:
+        event = await platform.open_event(**THREE_SEATS)
         content = "name,email,categories,,\r\nAda Lovelace; Byron,ada@example.org,std,,\r\n"
         swapped = content.translate(str.maketrans({",": separator, ";": ","}))
-        rows, _ = await imported(house, event, swapped.encode(), CSV)
+        rows, _ = await run_import(platform, event, swapped.encode(), CSV)
         assert [row["result"] for row in rows] == ["accepted"]
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["name"] == "Ada Lovelace, Byron"
 
 
 async def test_csv_answer_to_a_per_ticket_question_applies_to_all_tickets_of_the_row():
-    async with a_house() as house:
+    async with running_platform() as platform:
         questions = [
             {"key": "size", "label": "?", "scope": "seat", "required": True},
             {"key": "truth", "label": "?"},
         ]
-        event = await house.open_event(**BIG, form={"questions": questions})
+        event = await platform.open_event(**THREE_SEATS, form={"questions": questions})
         content = b"name,email,categories,answers.size,answers.truth\nAda,ada@example.org,std std,xl,true\n"
-        rows, _ = await imported(house, event, content, CSV)
+        rows, _ = await run_import(platform, event, content, CSV)
         assert [row["result"] for row in rows] == ["accepted"]
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["answers"] for seat in row["seats"]] == [{"size": "xl"}, {"size": "xl"}]
         assert row["answers"] == {"truth": "true"}
 
 
 async def test_localized_yes_and_no_become_booleans_only_for_boolean_questions():
-    async with a_house() as house:
+    async with running_platform() as platform:
         questions = [{"key": "ok", "label": "?", "kind": "boolean"}, {"key": "word", "label": "?"}]
-        event = await house.open_event(**BIG, form={"questions": questions})
+        event = await platform.open_event(**THREE_SEATS, form={"questions": questions})
         content = "name,email,categories,answers.ok,answers.word\n" + "".join(
             f"P{number},p{number}@example.org,std,{word},{word}\n"
             for number, word in enumerate(("WAHR", "yes", "Nein", "perhaps"))
         )
-        rows, _ = await imported(house, event, content.encode(), CSV)
+        rows, _ = await run_import(platform, event, content.encode(), CSV)
         assert [row["result"] for row in rows] == ["accepted"] * 3 + ["invalid"]
-        orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [row["answers"] for row in orders] == [
             {"ok": True, "word": "WAHR"},
             {"ok": True, "word": "yes"},
@@ -147,10 +149,10 @@ async def test_localized_yes_and_no_become_booleans_only_for_boolean_questions()
 
 
 async def test_row_with_more_cells_than_the_header_is_invalid():
-    async with a_house() as house:
-        event = await house.open_event(**BIG)
+    async with running_platform() as platform:
+        event = await platform.open_event(**THREE_SEATS)
         content = b"name,email,categories\nAda,ada@example.org,std,std\nEve,eve@example.org,std,,\n"
-        rows, _ = await imported(house, event, content, CSV)
+        rows, _ = await run_import(platform, event, content, CSV)
         assert [row["result"] for row in rows] == ["invalid", "accepted"]
         assert rows[0]["errors"][0]["fault"] == "has more cells than the first line"
 
@@ -164,9 +166,9 @@ async def test_row_with_more_cells_than_the_header_is_invalid():
     ],
 )
 async def test_unreadable_file_is_rejected_with_a_remedy(content, remedy):
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=CSV)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.post(f"/v1/events/{event}/imports", content=content, headers=CSV)
         assert response.status_code == 422
         assert remedy in response.json()["errors"][0]["remedy"]
 
@@ -185,27 +187,29 @@ async def test_unreadable_file_is_rejected_with_a_remedy(content, remedy):
     ],
 )
 async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, headers, code):
-    async with a_house(quick(import_max_bytes=1_000, import_max_rows=10)) as house:
-        event = await house.open_event()
-        response = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=headers)
+    async with running_platform(quick(import_max_bytes=1_000, import_max_rows=10)) as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.post(
+            f"/v1/events/{event}/imports", content=content, headers=headers
+        )
         assert response.json()["type"].endswith(code)
-        again = await house.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=NDJSON)
+        again = await platform.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=NDJSON)
         assert lines(again.text)[-1]["summary"]["rows"] == 0
 
 
 async def test_rows_in_flight_stay_within_the_configured_limit():
-    async with a_house(quick(import_in_flight=3)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
+    async with running_platform(quick(import_in_flight=3)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         peak = 0
-        append_and_wait = house.service.base.submitter.gateway.append_and_wait
+        append_and_wait = platform.service.base.submitter.gateway.append_and_wait
 
         async def counted(*arguments):
             nonlocal peak
-            peak = max(peak, house.service.base.submitter.gateway.held + 1)
+            peak = max(peak, platform.service.base.submitter.gateway.held + 1)
             return await append_and_wait(*arguments)
 
-        house.service.base.submitter.gateway.append_and_wait = counted
-        rows, last_line = await imported(house, event, ndjson(*(person(f"P{n}") for n in range(40))))
+        platform.service.base.submitter.gateway.append_and_wait = counted
+        rows, last_line = await run_import(platform, event, ndjson(*(person(f"P{n}") for n in range(40))))
         assert peak <= 3
         assert last_line["summary"]["accepted"] == 40
         arrivals = [int(row["arrival"].split(".")[1]) for row in rows]
@@ -213,22 +217,22 @@ async def test_rows_in_flight_stay_within_the_configured_limit():
 
 
 async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.pause()
-        house.service.reconfigure(quick(wait_default_s=0.01))
-        rows, last_line = await imported(house, event, ndjson(person("A")))
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        platform.service.reconfigure(quick(wait_default_s=0.01))
+        rows, last_line = await run_import(platform, event, ndjson(person("A")))
         assert (rows[0]["result"], last_line["summary"]["undecided"]) == ("undecided", 1)
-        house.service.reconfigure(quick())
-        await house.decide()
-        assert (await house.public.get(rows[0]["location"])).status_code == 200
+        platform.service.reconfigure(quick())
+        await platform.decide()
+        assert (await platform.public.get(rows[0]["location"])).status_code == 200
 
 
 async def test_one_organizer_cannot_occupy_all_import_slots():
-    async with a_house(quick(imports_at_once=3, wait_default_s=30.0)) as house:
-        other = house.client(await house.new_key("write", organizer="other"))
+    async with running_platform(quick(imports_at_once=3, wait_default_s=30.0)) as platform:
+        other = platform.client(await platform.new_key("write", organizer="other"))
         own_event, other_event = (
-            await house.open_event(**BIG),
+            await platform.open_event(**THREE_SEATS),
             (await other.post("/v1/events", json=EVENT)).json()["id"],
         )
 
@@ -246,10 +250,10 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
             await settled.wait()
             return request
 
-        await house.pause()
-        running = [await send(house.organizer, own_event, name) for name in "AB"]
-        refused = await send(house.organizer, own_event, "C")
+        await platform.pause()
+        running = [await send(platform.organizer, own_event, name) for name in "AB"]
+        refused = await send(platform.organizer, own_event, "C")
         assert (await refused).status_code == 503
         running.append(await send(other, other_event, "D"))
-        await house.decide()
+        await platform.decide()
         assert [response.status_code for response in await asyncio.gather(*running)] == [200, 200, 200]

@@ -10,10 +10,10 @@ from random import Random
 
 import pytest
 
-from tests.support.house import a_house
 from tests.support.imports.files import preview, report_of, send
 from tests.support.imports.sheets import XLSX, delimited, xlsx
-from tests.support.organizers.bulk_actions import carried_out
+from tests.support.organizers.bulk_actions import run_bulk_job
+from tests.support.platform import running_platform
 from veltrix.domain import limits
 
 
@@ -144,8 +144,8 @@ def file_of(name):
     return "\n".join(line.lstrip(" ") for line in LISTS[name][0].splitlines()).encode()
 
 
-async def registered(house, event):
-    return (await house.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
+async def list_registrations(platform, event):
+    return (await platform.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
 
 
 def summary(registration):
@@ -160,18 +160,18 @@ def summary(registration):
 async def test_list_is_previewed_and_imported_as_expected(name):
     """Each skipped row has an explanation, and a second import adds nobody."""
     expected = LISTS[name][1]
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        upload, job = await preview(house, event, file_of(name))
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        upload, job = await preview(platform, event, file_of(name))
         assert upload["product"] == ("" if name.endswith("club") else name.split()[0])
-        rows = await report_of(house, job)
+        rows = await report_of(platform, job)
         accepted = [(row["name"], row["email"]) for row in rows if row["result"] == "accepted"]
         assert accepted == [person[:2] for person in expected]
         assert all("left out" in row["explanation"] for row in rows if row["result"] != "accepted")
-        await carried_out(house, job)
-        await carried_out(house, (await preview(house, event, file_of(name)))[1])
-        registrations = await registered(house, event)
+        await run_bulk_job(platform, job)
+        await run_bulk_job(platform, (await preview(platform, event, file_of(name)))[1])
+        registrations = await list_registrations(platform, event)
         assert list(map(summary, registrations)) == expected
         for registration in registrations:
             is_arranged = "arrangement" in registration["seats"][0]
@@ -181,10 +181,10 @@ async def test_list_is_previewed_and_imported_as_expected(name):
 
 
 async def test_attendee_number_column_is_not_mistaken_for_a_name():
-    async with a_house() as house:
-        event = await house.open_event(**SHOP)
+    async with running_platform() as platform:
+        event = await platform.open_event(**SHOP)
         content = b"Guest #,Ticket #,First Name,Last Name,Email,Ticket\n7,8,Ina,Berg,ina@example.org,VIP\n"
-        (row,), _ = await send(house, event, content, query="?dry_run=true")
+        (row,), _ = await send(platform, event, content, query="?dry_run=true")
         assert row["person"] == {"name": INA[0], "email": INA[1], "tickets": [{"category": "vip"}]}
 
 
@@ -195,12 +195,12 @@ async def test_the_positions_of_a_workbook_are_read():
         for name in ("pretix orders", "pretix positions")
     )
     fees = [["Order code", "Status", "Email", "Fee type", "Price", "Invoice address name"]]
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        _, last_line = await send(house, event, xlsx(orders, positions, fees), XLSX)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        _, last_line = await send(platform, event, xlsx(orders, positions, fees), XLSX)
         assert last_line["file"]["product"] == "pretix"
-        registrations = await registered(house, event)
+        registrations = await list_registrations(platform, event)
         assert list(map(summary, registrations)) == LISTS["pretix positions"][1]
         assert registrations[0]["metadata"] == {"order_elsewhere": "AB3CD", "paid_elsewhere": "25.00 + 9.00"}
 
@@ -211,64 +211,66 @@ async def test_the_organizer_maps_unknown_tickets():
         b"Order #,Attendee #,Name,Email,Ticket Type\n1,1,Ina Berg,ina@example.org,VIP Regular\n"
         b"1,2,Ina Berg,ina@example.org,Donation\n"
     )
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        upload, job = await preview(house, event, content)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        upload, job = await preview(platform, event, content)
         assert upload["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
         assert job["counts"] == {"refused": 1}
-        _, problem = await preview(house, event, content, tickets={"Donation": "hat"})
+        _, problem = await preview(platform, event, content, tickets={"Donation": "hat"})
         assert [error["field"] for error in problem["errors"]] == ["/tickets"]
         for key in ("vip", "std"):
-            _, job = await preview(house, event, content, tickets={"VIP Regular": key, "Donation": ""})
-            await carried_out(house, job)
-        assert list(map(summary, await registered(house, event))) == [(*INA, [("vip", None, PAID)])]
+            _, job = await preview(platform, event, content, tickets={"VIP Regular": key, "Donation": ""})
+            await run_bulk_job(platform, job)
+        assert list(map(summary, await list_registrations(platform, event))) == [
+            (*INA, [("vip", None, PAID)])
+        ]
 
 
 @pytest.mark.parametrize(("arrangement", "due_minor"), [(FREE, 0), (PAID, 0), ("pay_later", 2500)])
 async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_minor):
     """This includes a promotion from the waitlist. A later upgrade costs the price difference."""
     content = b"Name,Email,Ticket\nIna Berg,ina@example.org,std\nEva Lind,eva@example.org,std\n"
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP | {"pools": [{"key": "main", "capacity": 1}]})
-        rows, _ = await send(house, event, content, query=f"?arrangement={arrangement}")
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP | {"pools": [{"key": "main", "capacity": 1}]})
+        rows, _ = await send(platform, event, content, query=f"?arrangement={arrangement}")
         assert [row["status"] for row in rows] == ["confirmed", "waitlisted"]
         first, second = (f"/v1/registrations/{row['registration']}" for row in rows)
-        await house.organizer.post(f"{first}/cancel", json={})
-        promoted = (await registered(house, event))[1]
+        await platform.organizer.post(f"{first}/cancel", json={})
+        promoted = (await list_registrations(platform, event))[1]
         assert (promoted["status"], promoted.get("payment", {}).get("due_minor", 0)) == (
             "confirmed",
             due_minor,
         )
         body = {"seat": promoted["seats"][0]["number"], "category": "vip"}
-        await house.organizer.post(f"{second}/move", json=body)
-        assert (await registered(house, event))[1]["payment"]["due_minor"] == due_minor + 3500
+        await platform.organizer.post(f"{second}/move", json=body)
+        assert (await list_registrations(platform, event))[1]["payment"]["due_minor"] == due_minor + 3500
 
 
 async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
     """No job may be stored with parameters that release 0.7.0 cannot read."""
-    async with a_house(rules_version=10) as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        upload, problem = await preview(house, event, file_of("Indico"), arrangement="pay_later")
+    async with running_platform(rules_version=10) as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        upload, problem = await preview(platform, event, file_of("Indico"), arrangement="pay_later")
         assert (upload["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
-        _, report = await carried_out(house, (await preview(house, event, file_of("Indico")))[1])
+        _, report = await run_bulk_job(platform, (await preview(platform, event, file_of("Indico")))[1])
         assert "upgrade" in report[0]["explanation"]
-        assert list(map(summary, await registered(house, event))) == [OWING]
+        assert list(map(summary, await list_registrations(platform, event))) == [OWING]
 
 
 async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
     """The small chunk size spreads the names over several stored chunks."""
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP)
-        _, job = await preview(house, event, file_of("Indico"))
-        names = [row["name"] for row in await report_of(house, job)]
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP)
+        _, job = await preview(platform, event, file_of("Indico"))
+        names = [row["name"] for row in await report_of(platform, job)]
         assert names == ["Ina Berg", "Tom Wolf", "Uwe Ott", "Eva Lind"]
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "tom@example.org"})
-        assert [row.get("name") for row in await report_of(house, job)] == [None] * 4
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "tom@example.org"})
+        assert [row.get("name") for row in await report_of(platform, job)] == [None] * 4
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -280,15 +282,17 @@ async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed)
         for status in random.choices(["paid", "paid", "pending", "canceled"], k=random.randint(1, 6))
         for name in [random.choice(["Ina Berg", "Jo Berg"])]
     ]
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**SHOP, seats_per_registration=3)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**SHOP, seats_per_registration=3)
         random.shuffle(rows)
         content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()
         for _ in range(2):
-            await send(house, event, content)
+            await send(platform, event, content)
             seats = [
-                seat for registration in await registered(house, event) for seat in registration["seats"]
+                seat
+                for registration in await list_registrations(platform, event)
+                for seat in registration["seats"]
             ]
             statuses = sorted("paid" if "arrangement" in seat else "pending" for seat in seats)
             assert statuses == sorted(row[1] for row in rows if row[1] != "canceled")

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.imports.files import preview, report_of, send
 from tests.support.imports.sheets import XLSX
+from tests.support.platform import person, running_platform
 
 
 def event_on(day="2031-10-04", **changes):
@@ -30,14 +30,14 @@ def event_on(day="2031-10-04", **changes):
     } | changes
 
 
-async def tickets_of(house, event):
+async def tickets_of(platform, event):
     """Return each order's tickets as (ticket type, seat or slot, add-ons)."""
 
     def describe(ticket, seats):
         addons = [describe(seat, ()) for seat in seats if seat.get("addon_to") == ticket["number"]]
         return ticket["category"], ticket.get("spot") or ticket.get("slot"), addons
 
-    orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+    orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
     return [
         [describe(seat, order["seats"]) for seat in order["seats"] if "addon_to" not in seat]
         for order in orders
@@ -64,31 +64,31 @@ async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format
         {"category": "tour", "slot": "entry/4", "attendee": {"name": "Bo"}},
         {"category": "std", "spot": "Stalls; left/11/2"},
     ]
-    async with a_house() as house:
-        await house.adopted()
-        event, copy = [await house.open_event(**event_on(day)) for day in ("2031-10-04", "2031-11-08")]
+    async with running_platform() as platform:
+        await platform.adopted()
+        event, copy = [await platform.open_event(**event_on(day)) for day in ("2031-10-04", "2031-11-08")]
         for name, seats in ("Ada", family), ("Di", [{"category": "std", "spot": "Circle/A/9"}]):
-            assert (await house.register(event, person(name) | {"seats": seats})).status_code == 201
+            assert (await platform.register(event, person(name) | {"seats": seats})).status_code == 201
         path = f"/v1/events/{event}/export?format={file_format}&by={by}"
-        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
+        exported = (await platform.organizer.get(path, headers={"accept-language": language})).content
         media_type = XLSX if file_format in ("xlsx", "readable") else "text/csv"
-        upload, job = await preview(house, copy, exported, media_type)
+        upload, job = await preview(platform, copy, exported, media_type)
         suggested = {column["field"]: column["heading"] for column in upload["columns"]}
         assert all(suggested[field] == field for field in ("slot", "spot", "addon_to"))
-        assert len(await report_of(house, job)) == 2
-        rows, summary = await send(house, copy, exported, media_type)
+        assert len(await report_of(platform, job)) == 2
+        rows, summary = await send(platform, copy, exported, media_type)
         assert [(row["result"], row.get("warnings")) for row in rows] == [("accepted", None)] * 2, summary
-        assert await tickets_of(house, copy) == await tickets_of(house, event)
+        assert await tickets_of(platform, copy) == await tickets_of(platform, event)
 
 
 async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
     """The export writes equal tickets as one cell with a count."""
-    async with a_house() as house:
-        event, copy = await house.open_event(), await house.open_event(slug="copy")
-        await house.register(event, person("Ada") | {"seats": [{"category": "std"}] * 2})
-        exported = await house.organizer.get(f"/v1/events/{event}/export?format=readable")
-        await send(house, copy, exported.content, XLSX)
-        assert await tickets_of(house, copy) == [[("std", None, [])] * 2]
+    async with running_platform() as platform:
+        event, copy = await platform.open_event(), await platform.open_event(slug="copy")
+        await platform.register(event, person("Ada") | {"seats": [{"category": "std"}] * 2})
+        exported = await platform.organizer.get(f"/v1/events/{event}/export?format=readable")
+        await send(platform, copy, exported.content, XLSX)
+        assert await tickets_of(platform, copy) == [[("std", None, [])] * 2]
 
 
 @pytest.mark.parametrize(
@@ -105,23 +105,23 @@ async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
 )
 async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
     """A seat needs its section only if another section has the same row and number."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**event_on())
-        (row,), _ = await send(house, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n")
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**event_on())
+        (row,), _ = await send(platform, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n")
         assert "warnings" not in row
-        assert [place for _, place, _ in (await tickets_of(house, event))[0]] == places
+        assert [place for _, place, _ in (await tickets_of(platform, event))[0]] == places
 
 
 @pytest.mark.parametrize("query", ["", "?dry_run=true"])
 async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query):
     cells = ["std,B1,", "std,B9,", "std,B9,", "std,A1,", "tour,,8:00", *["tour,,12:00"] * 4]
     lines = [f"Guest {number},{number}@example.org,{row}" for number, row in enumerate(cells)]
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**event_on(waitlist=None))
-        await house.register(event, person("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]})
-        rows, _ = await send(house, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**event_on(waitlist=None))
+        await platform.register(event, person("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]})
+        rows, _ = await send(platform, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query)
     warned = [row["warnings"][0]["column"] if "warnings" in row else None for row in rows]
     assert warned[:6] == ["Seat", None, "Seat", "Seat", "Slot", None]
     assert [row["result"] for row in rows] == ["accepted"] * 8 + ["refused"]
@@ -131,15 +131,15 @@ async def test_automatic_seating_avoids_seats_that_later_rows_request():
     """The later rows name the best seats. The preview agrees, and the rows keep their order."""
     seats = ("", "Z99", "A2", "A3", "A4")
     text = "name,email,seat\n" + "".join(f"G{seat},g{seat}@example.org,{seat}\n" for seat in seats)
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(
             hall="A: 1-5", pools=[{"key": "seats", "capacity": 5}], categories=[{"key": "std"}]
         )
-        _, job = await preview(house, event, text.encode(), "text/csv")
-        previewed = await report_of(house, job)
-        imported, _ = await send(house, event, text)
-        spots = [spot for ((_, spot, _),) in await tickets_of(house, event)]
+        _, job = await preview(platform, event, text.encode(), "text/csv")
+        previewed = await report_of(platform, job)
+        imported, _ = await send(platform, event, text)
+        spots = [seat for ((_, seat, _),) in await tickets_of(platform, event)]
     assert spots[2:] == ["/A/2", "/A/3", "/A/4"]
     for rows, remark in (previewed, "explanation"), (imported, "warnings"):
         assert [bool(row.get(remark)) for row in rows] == [False, True, False, False, False], rows

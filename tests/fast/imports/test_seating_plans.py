@@ -11,7 +11,7 @@ import xlsxwriter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.spreadsheets.seat_order import FileSeat, around_table, in_order
 
@@ -39,8 +39,8 @@ PRETIX_TEXT = "= Stalls\n[rear]\n1: [front] 1-2 _ [rear] 3-4\n2: 3-1\n= Box\n[se
 
 
 async def convert(content, columns="", **settings):
-    async with a_house(**settings) as house:
-        return await house.organizer.post(
+    async with running_platform(**settings) as platform:
+        return await platform.organizer.post(
             f"/v1/seating-plans?columns={columns}",
             content=content,
             headers={"content-type": "application/octet-stream"},

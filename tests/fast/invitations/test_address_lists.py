@@ -80,7 +80,7 @@ def test_very_long_line_parses_and_names_stay_within_200_characters(piece):
     assert all(len(person.name) <= 200 for person in read_people(piece * 20_000 + " ada@example.org"))
 
 
-def invited(text):
+def invited_addresses(text):
     people = read_people(text)
     return [email for person in people if not person.left_out and (email := canonical_email(person.address))]
 
@@ -98,7 +98,7 @@ def invited(text):
 )
 def test_a_part_of_a_mistyped_address_is_never_invited(form, typo):
     """The valid-looking part may be a stranger's address, so the whole text is reported instead."""
-    assert invited(form.format(typo)) == []
+    assert invited_addresses(form.format(typo)) == []
     assert any(typo in person.address for person in read_people(form.format(typo)))
 
 

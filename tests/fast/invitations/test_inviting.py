@@ -5,10 +5,10 @@ answered.
 import asyncio
 from unittest.mock import AsyncMock
 
-from tests.support.house import person, quick
-from tests.support.invitations import ADA, GRACE, PAID, Host, a_host
-from tests.support.notification.mails import opened
-from tests.support.outages import a_simulated_house, in_simulated_time, let_pass
+from tests.support.invitations import ADA, GRACE, PAID, Host, running_host
+from tests.support.notification.mails import parse_mail
+from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
+from tests.support.platform import person, quick
 from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
@@ -17,20 +17,20 @@ from veltrix.records.invitations import InvitationStore
 NEWS = {"questions": [{"key": "news", "kind": "permission", "label": "News?"}]}
 
 
-def crowd(count):
+def guest_addresses(count):
     return "\n".join(f"Guest {number} <guest{number}@example.org>" for number in range(count))
 
 
-def left_out(preview):
+def excluded_by_reason(preview):
     return {group["reason"]: group["examples"] for group in preview["left_out"]}
 
 
 @in_simulated_time
 async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
-    async with a_host() as host:
+    async with running_host() as host:
         await host.invite(GRACE)
         await host.register("Alan")
-        await host.house.organizer.post("/v1/suppressions", json={"email": "eve@example.org"})
+        await host.platform.organizer.post("/v1/suppressions", json={"email": "eve@example.org"})
         addresses = (
             f"{ADA}, ADA+x@example.org, Grace@Example.org, alan@example.org, eve@example.org, bob@\nNiels"
         )
@@ -39,7 +39,7 @@ async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
             1,
             [{"name": "Ada Lovelace", "email": "ada@example.org"}],
         )
-        assert left_out(preview) == {
+        assert excluded_by_reason(preview) == {
             "repeated": ["ADA+x@example.org"],
             "invited": ["Grace@Example.org"],
             "registered": ["alan@example.org"],
@@ -54,7 +54,7 @@ async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
 
 @in_simulated_time
 async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers():
-    async with a_host(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
+    async with running_host(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
         link = await host.invite(message="Come <b>early</b>.\n{{ name }}", companions=1, locale="de")
         (mail,) = host.invitations()
         assert str(mail.message["subject"]).startswith("Sie sind eingeladen: ")
@@ -72,18 +72,18 @@ async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers(
 
 @in_simulated_time
 async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
-    async with a_host() as host:
-        link, house = await host.invite(), host.house
+    async with running_host() as host:
+        link, platform = await host.invite(), host.platform
         url = str(host.invitations()[0].message["list-unsubscribe"]).strip("<> ")
-        path, other = url[url.index("/u/") :], Host(house, await house.open_event(slug="other"))
-        page = await house.public.get(path)
+        path, other = url[url.index("/u/") :], Host(platform, await platform.open_event(slug="other"))
+        page = await platform.public.get(path)
         assert "Stop invitations" in page.text
         assert "Stop reminders" not in page.text
         assert (await other.preview(ADA))["people"] == 1
-        assert (await house.public.post(path, data={"List-Unsubscribe": "One-Click"})).status_code == 200
-        assert left_out(await other.preview(ADA)) == {"suppressed": ["ada@example.org"]}
+        assert (await platform.public.post(path, data={"List-Unsubscribe": "One-Click"})).status_code == 200
+        assert excluded_by_reason(await other.preview(ADA)) == {"suppressed": ["ada@example.org"]}
         assert (await host.remind())["counts"] == {"sent": 0, "suppressed": 1}
-        assert (await host.listed())["counts"]["to_remind"] == 0
+        assert (await host.list_invitations())["counts"]["to_remind"] == 0
         await host.accept(link)
 
         async def has_ticket():
@@ -95,48 +95,54 @@ async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
 
 @in_simulated_time
 async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
-    async with a_host(sending=False) as host:
-        house = host.house
+    async with running_host(sending=False) as host:
+        platform = host.platform
         job = await host.begin(f"{ADA}, {GRACE}")
 
         async def is_queued():
             return (await host.job(job))["status"] == "done"
 
         await host.until(is_queued)
-        await house.organizer.post("/v1/suppressions", json={"email": GRACE, "category": "invitation"})
+        await platform.organizer.post("/v1/suppressions", json={"email": GRACE, "category": "invitation"})
         await host.notification.start()
-        await host.delivered()
+        await host.wait_for_delivery()
         assert [mail.recipient for mail in host.mailbox.sent.values()] == ["ada@example.org"]
 
 
 @in_simulated_time
 async def test_people_of_earlier_events_are_invited_only_with_their_consent():
-    async with a_host() as host:
-        house = host.house
-        earlier = await house.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
+    async with running_host() as host:
+        platform = host.platform
+        earlier = await platform.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True), ("Zoe", True)):
             body = person(name, answers={"news": agrees})
             body["contact"]["locale"] = "fr"
-            assert (await house.register(earlier, body)).status_code == 201
-        await house.organizer.post(
+            assert (await platform.register(earlier, body)).status_code == 201
+        await platform.organizer.post(
             "/v1/suppressions", json={"email": "eve@example.org", "category": "message"}
         )
-        await house.organizer.post(f"/v1/events/{earlier}/erasures", json={"email": "zoe@example.org"})
+        await platform.organizer.post(f"/v1/events/{earlier}/erasures", json={"email": "zoe@example.org"})
         await host.invite("", earlier=[earlier])
         assert await host.answers() == {"ada": "none"}
         assert host.invitations()[0].message["content-language"] == "fr"
-        silent = await house.open_event(slug="silent")
-        refused = await house.organizer.post(f"{host.base}/invitations", json={"earlier": [silent]})
+        silent = await platform.open_event(slug="silent")
+        refused = await platform.organizer.post(f"{host.base}/invitations", json={"earlier": [silent]})
         assert refused.json()["errors"][0]["field"] == "/earlier/0"
 
 
 @in_simulated_time
 async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatch):
-    async with a_host() as host:
+    async with running_host() as host:
         await host.accept(await host.invite())
         await host.decline(await host.invite("bob@example.org"))
         await host.invite(GRACE)
-        assert (await host.listed())["counts"] == {"yes": 1, "no": 1, "none": 1, "unsent": 0, "to_remind": 1}
+        assert (await host.list_invitations())["counts"] == {
+            "yes": 1,
+            "no": 1,
+            "none": 1,
+            "unsent": 0,
+            "to_remind": 1,
+        }
         assert [(await host.remind())["total"] for _ in range(2)] == [1, 0]
         monkeypatch.setattr(limits, "INVITATION_REMINDER_GAP_MS", 0)
         assert [(await host.remind())["done"] for _ in range(2)] == [1, 0]
@@ -147,9 +153,9 @@ async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatc
 
 @in_simulated_time
 async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
-    async with a_host(quick(invitations_per_day=2)) as host:
-        assert (await host.preview(crowd(3)))["left_today"] == 2
-        job, runner = await host.begin(crowd(3)), host.house.service.features.jobs.runner
+    async with running_host(quick(invitations_per_day=2)) as host:
+        assert (await host.preview(guest_addresses(3)))["left_today"] == 2
+        job, runner = await host.begin(guest_addresses(3)), host.platform.service.features.jobs.runner
 
         async def is_waiting():
             state = await host.job(job)
@@ -158,12 +164,12 @@ async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
         await host.until(is_waiting)
         record = await runner.records.get("acme", job)
         assert record.document.due_ms % limits.DAY_MS == 0
-        assert (await host.listed())["counts"]["unsent"] == 1
+        assert (await host.list_invitations())["counts"]["unsent"] == 1
         assert (await host.preview(ADA))["left_today"] == 0
         tomorrow_ms = record.document.due_ms + limits.DAY_MS
         monkeypatch.setattr(sending.InvitationQuota, "next_day_ms", lambda _: tomorrow_ms)
         await runner.run_now(record, 0)
-        await host.finished(job)
+        await host.wait_for_job(job)
         assert len(host.invitations()) == 3
 
 
@@ -178,8 +184,8 @@ async def test_retried_job_step_sends_no_duplicate_mails(monkeypatch):
         await update(*arguments)
 
     monkeypatch.setattr(InvitationStore, "update", failing_once)
-    async with a_host() as host:
-        await host.invite(crowd(3))
+    async with running_host() as host:
+        await host.invite(guest_addresses(3))
         assert not failures
         assert sorted(mail.recipient for mail in host.mailbox.sent.values()) == [
             f"guest{n}@example.org" for n in range(3)
@@ -192,148 +198,158 @@ async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
 
     A list that does not fit into the last block starts a new one, which leaves a gap in the numbers.
     """
-    async with a_host() as host:
+    async with running_host() as host:
         await host.invite()
-        await host.invite(crowd(260))
+        await host.invite(guest_addresses(260))
         await host.invite("+SUM+A1 <grace@example.org>")
         assert len({mail.recipient for mail in host.mailbox.sent.values()}) == len(host.mailbox.sent) == 262
-        first = await host.listed(limit=261)
-        rest = await host.listed(cursor=first["next_cursor"])
+        first = await host.list_invitations(limit=261)
+        rest = await host.list_invitations(cursor=first["next_cursor"])
         assert [item["number"] for item in first["items"] + rest["items"]] == [*range(511, 250, -1), 1]
-        assert [item["name"] for item in (await host.listed(q="LOVE ada"))["items"]] == ["Ada Lovelace"]
-        assert (await host.listed(answer="yes"))["items"] == []
-        lines = (await host.house.organizer.get(f"{host.base}/invitation-export")).text.splitlines()
+        assert [item["name"] for item in (await host.list_invitations(q="LOVE ada"))["items"]] == [
+            "Ada Lovelace"
+        ]
+        assert (await host.list_invitations(answer="yes"))["items"] == []
+        lines = (await host.platform.organizer.get(f"{host.base}/invitation-export")).text.splitlines()
         assert len(lines) == 263
         assert lines[1].startswith("511,'+SUM+A1,grace@example.org,none,,0,")
 
 
 @in_simulated_time
 async def test_request_accepts_at_most_5000_addresses():
-    async with a_host(sending=False) as host:
-        house = host.house
-        too_many = await house.organizer.post(f"{host.base}/invitations", json={"addresses": crowd(5_001)})
+    async with running_host(sending=False) as host:
+        platform = host.platform
+        too_many = await platform.organizer.post(
+            f"{host.base}/invitations", json={"addresses": guest_addresses(5_001)}
+        )
         assert too_many.json()["errors"][0]["fault"].startswith("has more than 5")
-        await host.begin(crowd(5_000))
-        assert (await host.listed(limit=1))["counts"]["none"] == 5_000
+        await host.begin(guest_addresses(5_000))
+        assert (await host.list_invitations(limit=1))["counts"]["none"] == 5_000
 
 
 @in_simulated_time
 async def test_closed_event_rejects_invitations_and_invited_only_event_rejects_series():
-    async with a_host(invited_only=True) as host:
-        house = host.house
-        series = await house.organizer.post(
+    async with running_host(invited_only=True) as host:
+        platform = host.platform
+        series = await platform.organizer.post(
             "/v1/series", json={"event": host.event, "rule": "FREQ=WEEKLY;COUNT=2"}
         )
         assert series.json()["errors"][0]["field"] == "/event/invited_only"
-        await house.organizer.post(f"{host.base}/close")
-        refused = await house.organizer.post(f"{host.base}/invitations", json={"addresses": ADA})
+        await platform.organizer.post(f"{host.base}/close")
+        refused = await platform.organizer.post(f"{host.base}/invitations", json={"addresses": ADA})
         assert refused.json()["type"].endswith(":not_open")
 
 
 @in_simulated_time
 async def test_read_only_key_cannot_see_invitation_links():
     """Anybody who has a link can answer on behalf of the invitee."""
-    async with a_host() as host:
+    async with running_host() as host:
         await host.invite()
-        reader = host.house.client(await host.house.new_key("read"))
+        reader = host.platform.client(await host.platform.new_key("read"))
         assert "/i/" not in (await reader.get(f"{host.base}/invitations")).text
 
 
 @in_simulated_time
 async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
-    async with a_host() as host:
-        house = host.house
+    async with running_host() as host:
+        platform = host.platform
         await host.invite(GRACE)
         link = await host.invite(message="Dear Countess")
-        export = (await house.organizer.get("/v1/people/export", params={"email": "ADA@example.org"})).json()
+        export = (
+            await platform.organizer.get("/v1/people/export", params={"email": "ADA@example.org"})
+        ).json()
         assert [
             (event_data["event"], event_data["invitation"]["message"]) for event_data in export["events"]
         ] == [(host.event, "Dear Countess")]
         assert len(export["mails"]) == 1
-        await house.organizer.post(f"{host.base}/erasures", json={"email": "ada@example.org"})
-        export = (await house.organizer.get("/v1/people/export", params={"email": "ada@example.org"})).json()
+        await platform.organizer.post(f"{host.base}/erasures", json={"email": "ada@example.org"})
+        export = (
+            await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
+        ).json()
         assert (["invitation" in event_data for event_data in export["events"]], export["mails"]) == (
             [False],
             [],
         )
-        assert (await house.public.get(f"/v1/invitations/{link}")).status_code == 404
+        assert (await platform.public.get(f"/v1/invitations/{link}")).status_code == 404
         assert await host.answers() == {"grace": "none"}
         assert "Countess" not in repr(
-            await house.service.base.stores.invitations.block_of("acme", host.event, 1)
+            await platform.service.base.stores.invitations.block_of("acme", host.event, 1)
         )
 
 
 @in_simulated_time
 async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
-    async with a_host() as host:
-        house, runner = host.house, host.house.service.features.jobs.runner
+    async with running_host() as host:
+        platform, runner = host.platform, host.platform.service.features.jobs.runner
         await host.invite()
-        assert (await house.organizer.delete(host.base)).status_code == 409
+        assert (await platform.organizer.delete(host.base)).status_code == 409
         (job, _) = await runner.records.page("acme", 5)
         await runner.run_now(job, 10)
         assert await host.answers() == {"ada": "none"}
-        await house.organizer.post(f"{host.base}/cancel")
-        assert (await house.organizer.delete(host.base)).status_code == 204
+        await platform.organizer.post(f"{host.base}/cancel")
+        assert (await platform.organizer.delete(host.base)).status_code == 204
 
         async def is_gone():
-            return not await house.service.base.stores.invitations.last_number("acme", host.event)
+            return not await platform.service.base.stores.invitations.last_number("acme", host.event)
 
         await host.until(is_gone)
-        assert [action.payload for action in await house.notification_settings.actions(0, 10)] == [b""]
+        assert [action.payload for action in await platform.notification_settings.actions(0, 10)] == [b""]
 
 
 @in_simulated_time
 async def test_waiting_mails_are_not_sent_once_registration_is_over():
-    async with a_host(quick(invitations_per_day=1)) as host:
-        job = await host.begin(crowd(2))
+    async with running_host(quick(invitations_per_day=1)) as host:
+        job = await host.begin(guest_addresses(2))
         await asyncio.sleep(10)
         over = {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]}
-        assert (await host.house.organizer.patch(host.base, json=over)).is_success
-        await let_pass(hours=25)
+        assert (await host.platform.organizer.patch(host.base, json=over)).is_success
+        await advance_hours(hours=25)
         assert ((await host.job(job))["status"], len(host.invitations())) == ("done", 1)
 
 
 @in_simulated_time
 async def test_inviting_is_rejected_while_old_rules_are_pinned():
     """Release 0.7.0 cannot read invitation mails, and its rules do not support invitations."""
-    async with a_simulated_house(rules_version=10) as house:
-        path = f"/v1/events/{await house.open_event()}/invitations"
-        refused = await house.organizer.post(path, json={"addresses": ADA})
+    async with simulated_platform(rules_version=10) as platform:
+        path = f"/v1/events/{await platform.open_event()}/invitations"
+        refused = await platform.organizer.post(path, json={"addresses": ADA})
         assert refused.json()["type"].endswith(":upgrade_in_progress")
-        assert (await house.organizer.get(path)).json()["items"] == []
+        assert (await platform.organizer.get(path)).json()["items"] == []
 
 
 @in_simulated_time
 async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation():
-    async with a_host(quick(invitations_per_day=2)) as host:
+    async with running_host(quick(invitations_per_day=2)) as host:
         await host.invite()
         await host.accept(await host.invite(GRACE), "Grace")
         jobs = [await host.begin("bob@example.org")]
-        jobs.append((await host.house.organizer.post(f"{host.base}/invitation-reminders")).json()["id"])
+        jobs.append((await host.platform.organizer.post(f"{host.base}/invitation-reminders")).json()["id"])
         await asyncio.sleep(10)
-        await let_pass(hours=50)
+        await advance_hours(hours=50)
         for job in jobs:
-            await host.finished(job)
+            await host.wait_for_job(job)
         assert (len(host.invitations("ada")), len(host.invitations("bob"))) == (2, 1)
 
 
 @in_simulated_time
 async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monkeypatch):
-    async with a_host() as host:
+    async with running_host() as host:
         request = {"json": {"addresses": ADA}, "headers": {"idempotency-key": "once"}}
         with monkeypatch.context() as patch:
             patch.setattr(InvitationStore, "add", AsyncMock(side_effect=Unavailable("down")))
-            assert (await host.house.organizer.post(f"{host.base}/invitations", **request)).status_code == 503
+            assert (
+                await host.platform.organizer.post(f"{host.base}/invitations", **request)
+            ).status_code == 503
         await asyncio.sleep(2 * limits.INVITATION_JOB_DELAY_MS / 1000)
-        await host.finished(
-            (await host.house.organizer.post(f"{host.base}/invitations", **request)).json()["id"]
+        await host.wait_for_job(
+            (await host.platform.organizer.post(f"{host.base}/invitations", **request)).json()["id"]
         )
         assert len(host.invitations()) == 1
 
 
 @in_simulated_time
 async def test_invitation_shows_host_price_and_deadline_and_reminder_is_marked():
-    async with a_host(**PAID) as host:
+    async with running_host(**PAID) as host:
         await host.invite(host="Mary", answer_by="2031-04-30", message="Do come.")
         await host.remind()
         first, reminder = host.invitations()
@@ -349,46 +365,46 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
 
     Grace declined and Eve's invitation was never sent, so neither gets a mail.
     """
-    async with a_host(quick(invitations_per_day=3)) as host:
+    async with running_host(quick(invitations_per_day=3)) as host:
         await host.decline(await host.invite(GRACE))
         await host.accept(await host.invite("Bob <bob@example.org>"), "Bob")
         await host.invite()
         await host.begin("eve@example.org")
-        await host.house.organizer.post(f"{host.base}/cancel")
+        await host.platform.organizer.post(f"{host.base}/cancel")
         await asyncio.sleep(60)
-        mails = [(mail.recipient, opened(mail.content).message) for mail in host.mailbox.sent.values()]
+        mails = [(mail.recipient, parse_mail(mail.content).message) for mail in host.mailbox.sent.values()]
         cancelled = [to for to, message in mails if str(message["subject"]).startswith("Cancelled")]
         assert sorted(cancelled) == ["ada@example.org", "bob@example.org"]
 
 
 @in_simulated_time
 async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
-    async with a_host(answers_kept_days=1) as host:
+    async with running_host(answers_kept_days=1) as host:
         link = await host.invite()
         monkeypatch.setattr("veltrix.organizers.privacy.answer_retention.answers_expire_ms", lambda _: 0)
-        await host.house.service.features.answer_deletion.start_due_jobs()
+        await host.platform.service.features.answer_deletion.start_due_jobs()
         await asyncio.sleep(15)
         assert await host.answers() == {}
-        assert (await host.house.public.get(f"/i/{link}")).status_code == 404
+        assert (await host.platform.public.get(f"/i/{link}")).status_code == 404
 
 
 @in_simulated_time
 async def test_sending_pauses_during_a_registration_rush_for_another_event():
-    async with a_host(sending=False) as host:
-        house = host.house
-        gateway, other = house.service.base.submitter.gateway, await house.open_event(slug="other")
-        await house.pause()
+    async with running_host(sending=False) as host:
+        platform = host.platform
+        gateway, other = platform.service.base.submitter.gateway, await platform.open_event(slug="other")
+        await platform.pause()
         orders = [
-            asyncio.create_task(house.register(other, person(f"P{number}")))
+            asyncio.create_task(platform.register(other, person(f"P{number}")))
             for number in range(limits.CROWD_HELD)
         ]
         while gateway.held < len(orders):  # noqa: ASYNC110 - no event signals the number of requests
             await asyncio.sleep(0.01)
-        job = await host.begin(crowd(5_000))
+        job = await host.begin(guest_addresses(5_000))
         await asyncio.sleep(limits.CROWD_FIRST_S / 2)
         assert (await host.job(job))["status"] == "running"
         assert (await host.job(job))["done"] == 0
-        await house.decide()
+        await platform.decide()
         assert {order.status_code for order in await asyncio.gather(*orders)} == {201, 409}
 
         async def has_begun():
@@ -399,9 +415,9 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
 
 @in_simulated_time
 async def test_preview_lists_doubtful_entries_first_and_every_excluded_address():
-    async with a_host() as host:
+    async with running_host() as host:
         preview = await host.preview(
-            f"{crowd(30)}\nBob King, Sales <bob@example.org>\nada@gmial.com" + "\nx@" * 25
+            f"{guest_addresses(30)}\nBob King, Sales <bob@example.org>\nada@gmial.com" + "\nx@" * 25
         )
         assert preview["first"][:2] == [
             {"name": "", "email": "bob@example.org", "is_name_doubtful": True},

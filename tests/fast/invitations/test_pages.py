@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.support.invitations import GRACE, PAID, a_host
+from tests.support.invitations import GRACE, PAID, running_host
 from tests.support.outages import in_simulated_time
 
 FOOD = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
@@ -19,37 +19,37 @@ def heading(page):
 
 
 async def say_yes(host, link, **fields):
-    page = await host.house.public.get(f"/i/{link}")
-    return await host.house.public.post(f"/i/{link}/order", data=hidden_fields(page) | fields)
+    page = await host.platform.public.get(f"/i/{link}")
+    return await host.platform.public.post(f"/i/{link}/order", data=hidden_fields(page) | fields)
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 @in_simulated_time
 async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method):
     """Mail scanners open links automatically."""
-    async with a_host(invited_only=True) as host:
-        link, house = await host.invite(), host.house
+    async with running_host(invited_only=True) as host:
+        link, platform = await host.invite(), host.platform
         for answer in ("none", "yes"):
-            appended = await house.appended()
+            appended = await platform.appended()
             for path in ("", "?answer=no", "/order", "/order?step=details&js=1"):
-                page = await house.public.request(method, f"/i/{link}{path}")
+                page = await platform.public.request(method, f"/i/{link}{path}")
                 assert page.status_code == 200
                 assert page.headers["cache-control"] == "no-store"
                 assert (page.headers["x-robots-tag"], page.headers["referrer-policy"]) == (
                     "noindex",
                     "no-referrer",
                 )
-            assert (await host.answers(), await house.appended()) == ({"ada": answer}, appended)
+            assert (await host.answers(), await platform.appended()) == ({"ada": answer}, appended)
             await host.accept(link)
-        public = await house.public.get(f"/e/{host.event}?step=details&js=1")
+        public = await platform.public.get(f"/e/{host.event}?step=details&js=1")
         assert "ada@" not in public.text
 
 
 @in_simulated_time
 async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
     """Only the browser that ordered gets the order's link; a forwarded invitation never shows it."""
-    async with a_host(invited_only=True) as host:
-        link, public = await host.invite(message="Do <b>come</b>.", companions=1), host.house.public
+    async with running_host(invited_only=True) as host:
+        link, public = await host.invite(message="Do <b>come</b>.", companions=1), host.platform.public
         page = await public.get(f"/i/{link}")
         assert heading(page) == "Will you join us, Ada Lovelace?"
         assert "Do &lt;b&gt;come" in page.text
@@ -75,7 +75,7 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
 
 @in_simulated_time
 async def test_invitee_without_a_name_must_enter_one():
-    async with a_host() as host:
+    async with running_host() as host:
         link = await host.invite(GRACE)
         assert (await say_yes(host, link, name=" ")).status_code == 422
         assert (await say_yes(host, link, name="Grace Hopper")).status_code == 303
@@ -84,8 +84,8 @@ async def test_invitee_without_a_name_must_enter_one():
 @pytest.mark.parametrize(("changes", "extra_fields"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
 @in_simulated_time
 async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_address(changes, extra_fields):
-    async with a_host(invited_only=True, **changes) as host:
-        link, public = await host.invite(), host.house.public
+    async with running_host(invited_only=True, **changes) as host:
+        link, public = await host.invite(), host.platform.public
         assert f'href="/i/{link}/order?lang=en"' in (await public.get(f"/i/{link}")).text
         form = await public.get(f"/i/{link}/order?step=details&n.std=1")
         assert 'value="Ada Lovelace"' in form.text
@@ -103,8 +103,8 @@ async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_addres
 @pytest.mark.parametrize("waitlist", [None, {"size": 2}])
 @in_simulated_time
 async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitlist):
-    async with a_host(waitlist=waitlist) as host:
-        link, public = await host.invite(), host.house.public
+    async with running_host(waitlist=waitlist) as host:
+        link, public = await host.invite(), host.platform.public
         await host.register("Bob", seats=3)
         page = await public.get(f"/i/{link}")
         assert ("/order" in page.text, "No, I can’t come" in page.text) == (bool(waitlist), True)
@@ -115,9 +115,9 @@ async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitli
 
 @in_simulated_time
 async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
-    async with a_host(invited_only=True) as host:
-        public = host.house.public
-        await host.house.open_event(slug="open", title="Open day")
+    async with running_host(invited_only=True) as host:
+        public = host.platform.public
+        await host.platform.open_event(slug="open", title="Open day")
         for path in ("/e/acme", "/e/acme/calendar.ics"):
             listed = (await public.get(path)).text
             assert ("Open day" in listed, host.event in listed) == (True, False)
@@ -140,20 +140,20 @@ async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
 
 @in_simulated_time
 async def test_page_explains_a_revoked_invitation_or_cancelled_event():
-    async with a_host() as host:
-        withdrawn, link, house = await host.invite(GRACE), await host.invite(), host.house
-        await house.organizer.delete(f"{host.base}/invitations/1")
-        page = await house.public.get(f"/i/{withdrawn}")
+    async with running_host() as host:
+        withdrawn, link, platform = await host.invite(GRACE), await host.invite(), host.platform
+        await platform.organizer.delete(f"{host.base}/invitations/1")
+        page = await platform.public.get(f"/i/{withdrawn}")
         assert (page.status_code, "This invitation is not valid" in page.text) == (404, True)
-        await house.organizer.post(f"{host.base}/cancel")
-        page = await house.public.get(f"/i/{link}")
+        await platform.organizer.post(f"{host.base}/cancel")
+        page = await platform.public.get(f"/i/{link}")
         assert ("cancelled" in heading(page), "<form" in page.text) == (True, False)
 
 
 @in_simulated_time
 async def test_invited_people_need_no_approval():
-    async with a_host(needs_approval=True) as host:
-        link, public = await host.invite(), host.house.public
+    async with running_host(needs_approval=True) as host:
+        link, public = await host.invite(), host.platform.public
         assert "Send application" in (await public.get(f"/e/{host.event}")).text
         assert "Send application" not in (await public.get(f"/i/{link}/order")).text
         await say_yes(host, link)
@@ -163,9 +163,9 @@ async def test_invited_people_need_no_approval():
 @pytest.mark.parametrize("query", ["", "?answer=no"])
 @in_simulated_time
 async def test_accepted_unpaid_invitation_asks_for_payment_and_points_to_the_order(query):
-    async with a_host(**PAID) as host:
+    async with running_host(**PAID) as host:
         link = await host.invite()
         await host.accept(link)
-        page = await host.house.public.get(f"/i/{link}{query}")
+        page = await host.platform.public.get(f"/i/{link}{query}")
         assert heading(page) == "Reserved, please pay"
         assert "Get the link to your order" in page.text or "ask the organizer for its link" in page.text

@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
 from tests.support.invoices.business import ADDRESS, SELLER, TAXED, sheets_of_month
 from tests.support.payments.shop import eventually
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
@@ -21,15 +21,15 @@ SEEDS = 5
 STEPS = 14
 
 
-class Office:
+class RandomOrganizer:
     """An organizer who applies random actions to an order's registrations and ignores rejections."""
 
-    def __init__(self, house, events, random):
-        self.house, self.events, self.random = house, events, random
+    def __init__(self, platform, events, random):
+        self.platform, self.events, self.random = platform, events, random
 
     async def registrations(self):
         """Return the registrations of all events."""
-        queries = self.house.service.base.ports.queries
+        queries = self.platform.service.base.ports.queries
         return [
             registration
             for event in self.events
@@ -39,13 +39,13 @@ class Office:
     async def post(self, registration, action, **body):
         """Request an action on a registration, which may be rejected but must not cause a server error."""
         path, key = f"/v1/registrations/{registration.id}/{action}", {"idempotency-key": strong_key()}
-        response = await self.house.organizer.post(path, json=body, headers=key)
+        response = await self.platform.organizer.post(path, json=body, headers=key)
         assert response.status_code < 500, response.text
 
     async def due_minor(self, registration):
         """Return the amount due, which is negative for a refund and never positive for a cancelled event."""
         due_minor = registration.total_minor() - registration.payment.paid_minor
-        event = (await self.house.service.base.event_cache.latest(registration.event)).event
+        event = (await self.platform.service.base.event_cache.latest(registration.event)).event
         return min(0, due_minor) if event.status is EventStatus.CANCELLED else due_minor
 
     async def step(self, number):
@@ -67,7 +67,7 @@ class Office:
         )
         await self.post(registration, action, **body)
         if random.random() < 0.03:
-            await self.house.organizer.post(f"/v1/events/{registration.event}/cancel", json={})
+            await self.platform.organizer.post(f"/v1/events/{registration.event}/cancel", json={})
 
     async def settle(self):
         """Make all pending refund decisions, then record all outstanding payments and refunds."""
@@ -76,7 +76,7 @@ class Office:
         for registration in await self.registrations():
             await self.post(registration, "money-returns")
         for listed in await self.registrations():
-            registration = await self.house.service.base.ports.queries.registration(listed.id)
+            registration = await self.platform.service.base.ports.queries.registration(listed.id)
             await self.post(registration, "payments", amount_minor=await self.due_minor(registration))
 
     async def difference_minor(self):
@@ -98,21 +98,23 @@ class Office:
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypatch, seed, dates):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        events = [await house.open_event(**(TAXED | {"slug": f"party-{number}"})) for number in range(dates)]
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        events = [
+            await platform.open_event(**(TAXED | {"slug": f"party-{number}"})) for number in range(dates)
+        ]
         if dates == 1:
-            await house.register(events[0], person("Ada", 3) | {"invoice": ADDRESS})
+            await platform.register(events[0], person("Ada", 3) | {"invoice": ADDRESS})
         else:
             body = booking(events, payment="at_door", invoice=ADDRESS)
             await book(
-                house,
+                platform,
                 body
                 | {
                     "dates": [occurrence | {"seats": occurrence["seats"] * 3} for occurrence in body["dates"]]
                 },
             )
-        organizer = Office(house, events, Random(seed))
+        organizer = RandomOrganizer(platform, events, Random(seed))
         assert await organizer.difference_minor() == dates * 3 * 11900
         for number in range(STEPS):
             await organizer.step(number)
@@ -122,7 +124,7 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
             return await organizer.difference_minor() == 0
 
         await eventually(adds_up)
-        _, _, sums, open_invoices = await sheets_of_month(house)
+        _, _, sums, open_invoices = await sheets_of_month(platform)
         assert open_invoices == []
         assert [row[-1] for row in sums[4:]] == [0] * 4, "nothing is uninvoiced, unpaid, overpaid or open"
         first = (await organizer.registrations())[0]

@@ -1,24 +1,24 @@
 """Tests for how imported bank transfers appear in the books (the monthly accounting export)."""
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house
+from tests.support.console.browsing import running_console
 from tests.support.invoices.business import workbook_rows
-from tests.support.payments.questions import Treasurer
-from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.questions import StatementImporter
+from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.shop import eventually
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.series.series import jump
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import running_platform
+from tests.support.series.series import advance_clock_to
 
 
 async def test_payment_rows_show_the_statement_payer_and_payment_reference():
-    async with a_house() as house:
-        jump(house, "2031-01-02T12:00")
-        office = Office(house, await house.open_event(**TERMS))
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_platform() as platform:
+        advance_clock_to(platform, "2031-01-02T12:00")
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, office.event, "Ada")
         await office.import_transfer(ada, IBAN, 25, "Her Mother")
         await office.refund(ada)
-        await house.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
-        _, payments, *_ = await workbook_rows(house, "2031-01")
+        await platform.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        _, payments, *_ = await workbook_rows(platform, "2031-01")
         reference = ada["payment"]["reference"]
         assert [(row[2], *row[5:]) for row in payments] == [
             ("Her Mother", reference, "EUR", 25),
@@ -27,19 +27,21 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
 
 
 async def test_console_and_job_report_unmatched_payments_of_the_exported_month():
-    async with a_console() as (house, _, browser):
-        await house.open_event(**TERMS)
-        await Treasurer(house).results(*(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21")))
+    async with running_console() as (platform, _, browser):
+        await platform.open_event(**TERMS)
+        await StatementImporter(platform).results(
+            *(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21"))
+        )
         member = await browser()
         await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-04"})
-        assert "1 bank transfer from this month needs your decision" in member.asked
+        assert "1 bank transfer from this month needs your decision" in member.confirmation
 
         async def finished_job():
-            (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
+            (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
             return job["status"] == "done" and job
 
         assert (await eventually(finished_job))["open_questions"] == 1
         assert "1 bank transfer from this month needs" in await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-03"})
-        assert member.asked == ""
+        assert member.confirmation == ""

@@ -8,223 +8,237 @@ from dataclasses import replace
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, strong_key
-from tests.support.invoices.bookings import a_course, at_the_door, invoices
+from tests.support.invoices.bookings import book_dates_payable_at_door, book_paid_dates, invoices
 from tests.support.invoices.business import COMPANY, SELLER, sheets_of_month
-from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
+from tests.support.platform import running_platform, strong_key
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series
+from tests.support.series.series import create_weekly_series
 from tests.support.series.series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.invoices.layout import sheet_of
 
-CARD = 2500
+PRICE_MINOR = 2500
 
 
 @pytest.fixture(autouse=True)
-def _corrected_at_once(monkeypatch):
+def _correct_invoices_immediately(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
 
 
-async def differences(house):
+async def differences(platform):
     """Return the amounts by which this month's invoices and payments differ, one for each cause."""
-    sums = (await sheets_of_month(house))[2]
+    sums = (await sheets_of_month(platform))[2]
     return [row[-1] for row in sums[4:]]
 
 
 async def test_paid_booking_gets_one_invoice_that_is_reissued_after_a_refund():
-    async with a_shop(partitions=3) as (house, provider, _):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        links = await a_course(house, provider, invoice=COMPANY)
+    async with online_shop(partitions=3) as (platform, provider, _):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        links = await book_paid_dates(platform, provider, invoice=COMPANY)
 
         async def issued_invoices():
-            return await invoices(house, links[0])
+            return await invoices(platform, links[0])
 
-        assert await eventually(issued_invoices) == [(False, 3 * CARD)]
-        assert await differences(house) == [0, 0, 0, 0], "the money of each date is for this invoice"
-        assert await invoices(house, links[2]) == [(False, 3 * CARD)], "all dates show the same one"
-        second = (await house.public.get(f"/v1/registrations/{links[1]}")).json()["registration"]["id"]
-        await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
-        await house.organizer.post(f"/v1/registrations/{second}/money-returns", json={})
+        assert await eventually(issued_invoices) == [(False, 3 * PRICE_MINOR)]
+        assert await differences(platform) == [0, 0, 0, 0], "the money of each date is for this invoice"
+        assert await invoices(platform, links[2]) == [(False, 3 * PRICE_MINOR)], "all dates show the same one"
+        second = (await platform.public.get(f"/v1/registrations/{links[1]}")).json()["registration"]["id"]
+        await platform.organizer.post(f"/v1/registrations/{second}/cancel", json={})
+        await platform.organizer.post(f"/v1/registrations/{second}/money-returns", json={})
 
         async def corrected():
-            return len(await invoices(house, links[0])) == 3
+            return len(await invoices(platform, links[0])) == 3
 
         await eventually(corrected)
-        assert await invoices(house, links[0]) == [(False, 3 * CARD), (True, 3 * CARD), (False, 2 * CARD)]
+        assert await invoices(platform, links[0]) == [
+            (False, 3 * PRICE_MINOR),
+            (True, 3 * PRICE_MINOR),
+            (False, 2 * PRICE_MINOR),
+        ]
 
 
 async def test_booking_invoice_can_be_requested_later_from_any_date():
-    async with a_shop() as (house, provider, _):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        links = await a_course(house, provider)
+    async with online_shop() as (platform, provider, _):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        links = await book_paid_dates(platform, provider)
         headers = {"idempotency-key": "k" * 40}
         path = f"/v1/registrations/{links[1]}/invoices"
-        response = await house.public.post(path, json={"buyer": COMPANY}, headers=headers)
+        response = await platform.public.post(path, json={"buyer": COMPANY}, headers=headers)
         assert response.status_code == 200, response.text
         (invoice,) = response.json()["items"]
-        assert invoice["total_minor"] == 3 * CARD
-        xml = (await house.public.get(f"{path}/{invoice['id']}/xml")).text
+        assert invoice["total_minor"] == 3 * PRICE_MINOR
+        xml = (await platform.public.get(f"{path}/{invoice['id']}/xml")).text
         assert xml.count("<ram:IncludedSupplyChainTradeLineItem>") == 3
-        assert (await house.public.get(f"{path}/{invoice['id']}/pdf")).content.startswith(b"%PDF")
+        assert (await platform.public.get(f"{path}/{invoice['id']}/pdf")).content.startswith(b"%PDF")
 
 
 async def test_invoice_requested_after_rebooking_the_first_date_covers_all_dates():
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
-        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
-        booked = (await book(house, booking(dates[:3], payment="at_door"))).json()
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        series = await create_weekly_series(
+            platform, event=await platform.open_event(**TIMES, **PRICED), changeable_until=24
+        )
+        dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
+        booked = (await book(platform, booking(dates[:3], payment="at_door"))).json()
         first, second, _ = (occurrence["link"] for occurrence in booked["dates"])
-        await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
-        assert "Create invoice" in (await house.public.get(f"/r/{second}/invoice")).text
-        await house.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
-        assert await invoices(house, second) == [(False, 3 * CARD)]
+        await platform.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
+        assert "Create invoice" in (await platform.public.get(f"/r/{second}/invoice")).text
+        await platform.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
+        assert await invoices(platform, second) == [(False, 3 * PRICE_MINOR)]
 
 
 async def test_booking_form_requires_an_address_for_an_invoice_over_250_euros():
-    async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, _, event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        series = await a_series(house, event=event)
-        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
+    async with online_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (platform, _, event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        series = await create_weekly_series(platform, event=event)
+        dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
         page = f"/e/acme/{series}/dates"
         form = {"ticket": "vip", "seats": "1"} | {f"d.{occurrence}": "1" for occurrence in dates}
-        assert "I need an invoice" in (await house.public.get(page, params=form)).text
+        assert "I need an invoice" in (await platform.public.get(page, params=form)).text
         form |= {"key": strong_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {"invoice": "true", "invoice.name": "Example Engines Ltd"}
-        missing = await house.public.post(page, data=form)
+        missing = await platform.public.post(page, data=form)
         assert (missing.status_code, "€250" in missing.text) == (422, True)
         form |= {"invoice.street": "1 Example Road", "invoice.city": "London", "invoice.country": "GB"}
         form["invoice.postal_code"] = "N1 1AA"
-        booked = await house.public.post(page, data=form)
+        booked = await platform.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
 
 
 @pytest.mark.parametrize("changes", [False, True])
 async def test_a_receipt_waits_until_all_dates_are_paid(changes):
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
-        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
-        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
-        booked = (await book(house, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
+        series = await create_weekly_series(
+            platform, event=await platform.open_event(**TIMES, **PRICED), changeable_until=24
+        )
+        dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
+        booked = (await book(platform, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
         first, second = (occurrence["link"] for occurrence in booked["dates"])
 
         async def pay(link):
-            registration = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
-            paid = {"amount_minor": CARD, "source": "at_door"}
+            registration = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
+            paid = {"amount_minor": PRICE_MINOR, "source": "at_door"}
             assert (
-                await house.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=paid)
+                await platform.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=paid)
             ).is_success
 
         current_link = first
         if changes:
-            moved = await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
+            moved = await platform.public.post(
+                f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]}
+            )
             current_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         await pay(current_link)
-        response = await house.public.post(
+        response = await platform.public.post(
             f"/v1/registrations/{second}/invoices",
             json={"buyer": COMPANY},
             headers={"idempotency-key": strong_key()},
         )
-        assert (response.status_code, await invoices(house, second)) == (409, [])
+        assert (response.status_code, await invoices(platform, second)) == (409, [])
         await pay(second)
-        assert await eventually(lambda: invoices(house, second)) == [(False, 2 * CARD)]
-        assert await invoices(house, current_link) == await invoices(house, second)
+        assert await eventually(lambda: invoices(platform, second)) == [(False, 2 * PRICE_MINOR)]
+        assert await invoices(platform, current_link) == await invoices(platform, second)
 
 
 async def test_rebooked_date_stays_on_the_booking_invoice():
-    async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, provider, event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        series = await a_series(house, event=event, changeable_until=24)
-        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
-        booked = (await book(house, booking(dates[:2], invoice=COMPANY))).json()
-        payment = await begun(house, booked["dates"][0]["link"])
+    async with online_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (
+        platform,
+        provider,
+        event,
+    ):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        series = await create_weekly_series(platform, event=event, changeable_until=24)
+        dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
+        booked = (await book(platform, booking(dates[:2], invoice=COMPANY))).json()
+        payment = await start_online_payment(platform, booked["dates"][0]["link"])
         provider.pay(payment["id"])
-        await noticed(house, payment["id"])
+        await send_payment_webhook(platform, payment["id"])
         first, second = (occurrence["link"] for occurrence in booked["dates"])
 
         async def issued_invoices():
-            return await invoices(house, first)
+            return await invoices(platform, first)
 
-        assert await eventually(issued_invoices) == [(False, 2 * CARD)]
-        moved = await house.public.post(f"/r/{second}/date", data={"key": strong_key(), "date": dates[3]})
+        assert await eventually(issued_invoices) == [(False, 2 * PRICE_MINOR)]
+        moved = await platform.public.post(f"/r/{second}/date", data={"key": strong_key(), "date": dates[3]})
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
 
         async def corrected():
-            return len(await invoices(house, first)) == 3
+            return len(await invoices(platform, first)) == 3
 
         await eventually(corrected)
-        assert (await invoices(house, first))[-1] == (False, 2 * CARD)
-        assert await invoices(house, new_link) == await invoices(house, first)
-        assert await differences(house) == [0, 0, 0, 0]
+        assert (await invoices(platform, first))[-1] == (False, 2 * PRICE_MINOR)
+        assert await invoices(platform, new_link) == await invoices(platform, first)
+        assert await differences(platform) == [0, 0, 0, 0]
 
 
 async def test_booking_invoice_is_settled_by_one_payment_for_all_dates():
-    async with a_shop(partitions=3) as (house, _, _event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        events = await open_dates(house, [3, 3], **PRICED)
-        booked = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
+    async with online_shop(partitions=3) as (platform, _, _event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        events = await open_dates(platform, [3, 3], **PRICED)
+        booked = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
         path = f"/v1/registrations/{booked['dates'][0]['link']}/invoices"
 
         async def settled():
-            return [invoice["settled"] for invoice in (await house.public.get(path)).json()["items"]]
+            return [invoice["settled"] for invoice in (await platform.public.get(path)).json()["items"]]
 
         assert await eventually(settled) == [False]
-        first = (await house.public.get(path.removesuffix("/invoices"))).json()["registration"]["id"]
+        first = (await platform.public.get(path.removesuffix("/invoices"))).json()["registration"]["id"]
         together = f"/v1/registrations/{first}/dates/payments"
-        paid = await house.organizer.post(together, json={"amount_minor": 2 * CARD})
+        paid = await platform.organizer.post(together, json={"amount_minor": 2 * PRICE_MINOR})
         assert paid.status_code == 200, paid.text
         assert await settled() == [True]
 
 
-async def last_xml(house, registration):
+async def last_xml(platform, registration):
     """Return the XML of the registration's newest document."""
     path = f"/v1/registrations/{registration}/invoices"
-    *_, last = (await house.organizer.get(path)).json()["items"]
-    return (await house.organizer.get(f"{path}/{last['id']}/xml")).text
+    *_, last = (await platform.organizer.get(path)).json()["items"]
+    return (await platform.organizer.get(f"{path}/{last['id']}/xml")).text
 
 
 @pytest.mark.parametrize("asked", [True, False])
 async def test_reissued_invoice_shows_the_new_day_of_a_rescheduled_date(asked):
-    async with a_shop() as (house, _, _event):
-        events, (first, *_) = await at_the_door(house)
+    async with online_shop() as (platform, _, _event):
+        events, (first, *_) = await book_dates_payable_at_door(platform)
         later = {"starts_at": "2032-02-03T19:00", "ends_at": "2032-02-03T21:00"}
-        assert (await house.organizer.patch(f"/v1/events/{events[2]}", json=later)).status_code == 200
+        assert (await platform.organizer.patch(f"/v1/events/{events[2]}", json=later)).status_code == 200
         if asked:
-            await house.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
+            await platform.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
         else:
-            await house.organizer.post(f"/v1/registrations/{first}/cancel", json={})
+            await platform.organizer.post(f"/v1/registrations/{first}/cancel", json={})
 
         async def moved():
-            return "20320203" in await last_xml(house, first)
+            return "20320203" in await last_xml(platform, first)
 
         await eventually(moved)
 
 
 async def test_a_corrected_invoice_does_not_ask_for_what_was_paid():
-    async with a_shop() as (house, _, _event):
-        _, (first, *_) = await at_the_door(house)
+    async with online_shop() as (platform, _, _event):
+        _, (first, *_) = await book_dates_payable_at_door(platform)
         path = f"/v1/registrations/{first}"
-        await house.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * CARD})
-        await house.organizer.post(f"{path}/cancel", json={})
-        await house.organizer.post(f"{path}/money-returns", json={})
+        await platform.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * PRICE_MINOR})
+        await platform.organizer.post(f"{path}/cancel", json={})
+        await platform.organizer.post(f"{path}/money-returns", json={})
 
         async def paid():
-            is_corrected = (await invoices(house, first))[-1] == (False, 2 * CARD)
-            return is_corrected and "<ram:DuePayableAmount>0.00<" in await last_xml(house, first)
+            is_corrected = (await invoices(platform, first))[-1] == (False, 2 * PRICE_MINOR)
+            return is_corrected and "<ram:DuePayableAmount>0.00<" in await last_xml(platform, first)
 
         await eventually(paid)
 
 
-async def corrected_later(house, first):
+async def wait_for_correction(platform, first):
     """Advance the clock until the outdated invoice is corrected, and return the documents."""
     path = f"/v1/registrations/{first}/invoices"
 
     async def outdated():
-        return any(invoice["outdated"] for invoice in (await house.organizer.get(path)).json()["items"])
+        return any(invoice["outdated"] for invoice in (await platform.organizer.get(path)).json()["items"])
 
     async def corrected():
         wall_clock.advance(60_000)
@@ -232,18 +246,18 @@ async def corrected_later(house, first):
 
     assert await outdated()
     await eventually(corrected)
-    return await invoices(house, first)
+    return await invoices(platform, first)
 
 
-async def looked_at(house, path):
+async def post_and_wait_for_deferred_check(platform, path):
     """Request a change, and wait until the invoice check is rescheduled for after the quiet period."""
 
     async def scheduled_check():
-        (check,) = await house.documents.due("invoice_check", 2**52, 1) or [None]
+        (check,) = await platform.documents.due("invoice_check", 2**52, 1) or [None]
         return check
 
-    before, quiet_ms = await scheduled_check(), house.clock.now_ms() + 60_000
-    assert (await house.organizer.post(path, json={})).status_code == 200
+    before, quiet_ms = await scheduled_check(), platform.clock.now_ms() + 60_000
+    assert (await platform.organizer.post(path, json={})).status_code == 200
 
     async def is_deferred():
         check = await scheduled_check()
@@ -254,35 +268,41 @@ async def looked_at(house, path):
 
 @pytest.mark.parametrize("what", ["given back", "called off"])
 async def test_cancelling_all_dates_issues_one_cancellation_and_no_interim_invoices(monkeypatch, what):
-    async with a_shop(partitions=3) as (house, _, _event):
-        events, (first, *_) = await at_the_door(house)
+    async with online_shop(partitions=3) as (platform, _, _event):
+        events, (first, *_) = await book_dates_payable_at_door(platform)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         paths = [f"/v1/events/{event}/cancel" for event in events]
         for path in paths if what == "called off" else [f"/v1/registrations/{first}/dates/cancel"]:
-            await looked_at(house, path)
-        assert await corrected_later(house, first) == [(False, 3 * CARD), (True, 3 * CARD)]
+            await post_and_wait_for_deferred_check(platform, path)
+        assert await wait_for_correction(platform, first) == [
+            (False, 3 * PRICE_MINOR),
+            (True, 3 * PRICE_MINOR),
+        ]
 
 
 async def test_cancelled_paid_date_stays_on_the_invoice_until_refunded(monkeypatch):
-    async with a_shop() as (house, _, _event):
-        _, (first, second, _) = await at_the_door(house)
+    async with online_shop() as (platform, _, _event):
+        _, (first, second, _) = await book_dates_payable_at_door(platform)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         path = f"/v1/registrations/{first}"
-        await house.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * CARD})
-        await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
-        (current_invoice,) = (await house.organizer.get(f"{path}/invoices")).json()["items"]
+        await platform.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * PRICE_MINOR})
+        await platform.organizer.post(f"/v1/registrations/{second}/cancel", json={})
+        (current_invoice,) = (await platform.organizer.get(f"{path}/invoices")).json()["items"]
         assert (current_invoice["outdated"], current_invoice["settled"]) == (False, True)
-        await house.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
-        assert (await corrected_later(house, first))[1:] == [(True, 3 * CARD), (False, 3 * CARD - 1000)]
-        xml = await last_xml(house, first)
+        await platform.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
+        assert (await wait_for_correction(platform, first))[1:] == [
+            (True, 3 * PRICE_MINOR),
+            (False, 3 * PRICE_MINOR - 1000),
+        ]
+        xml = await last_xml(platform, first)
         assert ("not refunded so far" in xml, "<ram:DuePayableAmount>0.00<" in xml) == (True, True)
 
 
 async def test_invoice_issued_mid_course_shows_no_due_date_in_the_past():
-    async with a_shop() as (house, _, _event):
-        _, (first, *_) = await at_the_door(house)
-        registration = await house.service.base.ports.queries.registration(first)
-        ((invoice, texts),) = await house.service.features.invoices.read(registration)
+    async with online_shop() as (platform, _, _event):
+        _, (first, *_) = await book_dates_payable_at_door(platform)
+        registration = await platform.service.base.ports.queries.registration(first)
+        ((invoice, texts),) = await platform.service.features.invoices.read(registration)
         assert "at the entrance of the event on" in str(sheet_of(invoice, texts).data)
         late = replace(invoice, date="2040-01-01")
         assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), texts).data)
@@ -290,81 +310,85 @@ async def test_invoice_issued_mid_course_shows_no_due_date_in_the_past():
 
 
 async def test_refund_corrects_the_invoice_after_scheduled_checks_have_ended():
-    async with a_shop() as (house, _, _event):
-        _, (first, second, _) = await at_the_door(house)
-        await house.organizer.post(
-            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * CARD}
+    async with online_shop() as (platform, _, _event):
+        _, (first, second, _) = await book_dates_payable_at_door(platform)
+        await platform.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * PRICE_MINOR}
         )
         wall_clock.advance(20 * 365 * limits.DAY_MS)
 
         async def has_no_scheduled_check():
-            return not await house.documents.due("invoice_check", 2**52, 1)
+            return not await platform.documents.due("invoice_check", 2**52, 1)
 
         await eventually(has_no_scheduled_check)
         wall_clock.advance(-20 * 365 * limits.DAY_MS)
-        await house.organizer.post(f"/v1/registrations/{second}/money-returns", json={"percent": 20})
+        await platform.organizer.post(f"/v1/registrations/{second}/money-returns", json={"percent": 20})
 
         async def corrected():
-            return (await invoices(house, first))[-1] == (False, 3 * CARD - 500)
+            return (await invoices(platform, first))[-1] == (False, 3 * PRICE_MINOR - 500)
 
         await eventually(corrected)
 
 
 async def test_new_holder_of_a_date_cannot_see_the_booking_invoice():
-    async with a_shop() as (house, _, _event):
-        _, ids = await at_the_door(house)
+    async with online_shop() as (platform, _, _event):
+        _, ids = await book_dates_payable_at_door(platform)
         for registration_id in ids[:2]:
             transfer = {"contact": {"name": "Grace", "email": "grace@example.org"}}
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 f"/v1/registrations/{registration_id}/transfer", json=transfer
             )
             assert response.status_code == 200, response.text
-            link = house.service.base.signer.link(registration_id, 2)
-            listing = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
+            link = platform.service.base.signer.link(registration_id, 2)
+            listing = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()
             assert (listing["items"], listing["may_ask"]) == ([], False)
 
 
 async def test_transferred_ticket_of_a_later_date_stays_on_the_buyers_invoice():
-    async with a_shop() as (house, _, _event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        body = booking(await open_dates(house, [3, 3], **PRICED), payment="at_door", invoice=COMPANY)
+    async with online_shop() as (platform, _, _event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        body = booking(await open_dates(platform, [3, 3], **PRICED), payment="at_door", invoice=COMPANY)
         body["dates"][1]["seats"] *= 2
-        first, second = (occurrence["link"] for occurrence in (await book(house, body)).json()["dates"])
-        registration_id = (await house.public.get(f"/v1/registrations/{second}")).json()["registration"]["id"]
+        first, second = (occurrence["link"] for occurrence in (await book(platform, body)).json()["dates"])
+        registration_id = (await platform.public.get(f"/v1/registrations/{second}")).json()["registration"][
+            "id"
+        ]
         transfer = {"contact": {"name": "Grace", "email": "grace@example.org"}, "seat": 2}
         assert (
-            await house.organizer.post(f"/v1/registrations/{registration_id}/transfer", json=transfer)
+            await platform.organizer.post(f"/v1/registrations/{registration_id}/transfer", json=transfer)
         ).status_code == 200
-        link = house.service.base.signer.link(received_id(registration_id, 2), 1)
-        assert not (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
-        (current_invoice,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
-        assert (current_invoice["total_minor"], current_invoice["outdated"]) == (3 * CARD, False)
+        link = platform.service.base.signer.link(received_id(registration_id, 2), 1)
+        assert not (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
+        (current_invoice,) = (await platform.public.get(f"/v1/registrations/{first}/invoices")).json()[
+            "items"
+        ]
+        assert (current_invoice["total_minor"], current_invoice["outdated"]) == (3 * PRICE_MINOR, False)
 
 
 async def test_rescheduling_a_date_the_buyer_cancelled_issues_no_new_invoice():
-    async with a_shop() as (house, _, _event):
-        events, (first, second, _) = await at_the_door(house)
-        await house.organizer.post(
-            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * CARD}
+    async with online_shop() as (platform, _, _event):
+        events, (first, second, _) = await book_dates_payable_at_door(platform)
+        await platform.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * PRICE_MINOR}
         )
-        await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
-        await house.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
+        await platform.organizer.post(f"/v1/registrations/{second}/cancel", json={})
+        await platform.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
 
         async def corrected():
-            return len(await invoices(house, first)) == 3
+            return len(await invoices(platform, first)) == 3
 
         await eventually(corrected)
         later = {"starts_at": "2032-02-03T19:00", "ends_at": "2032-02-03T21:00"}
-        assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=later)).status_code == 200
-        await house.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
+        assert (await platform.organizer.patch(f"/v1/events/{events[1]}", json=later)).status_code == 200
+        await platform.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
         assert await corrected()
 
 
 async def test_books_include_a_pending_credit_note(monkeypatch):
     """Otherwise the books would count the cancelled course as a sale."""
-    async with a_shop() as (house, _, _event):
-        _, (first, *_) = await at_the_door(house)
+    async with online_shop() as (platform, _, _event):
+        _, (first, *_) = await book_dates_payable_at_door(platform)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
-        await looked_at(house, f"/v1/registrations/{first}/dates/cancel")
-        documents, *_ = await sheets_of_month(house)
+        await post_and_wait_for_deferred_check(platform, f"/v1/registrations/{first}/dates/cancel")
+        documents, *_ = await sheets_of_month(platform)
         assert [row[-1] for row in documents] == [75, -75]

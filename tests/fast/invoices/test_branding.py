@@ -2,18 +2,18 @@
 
 import msgspec
 
-from tests.support.invoices.business import ADDRESS, a_business, invoiced, registered
+from tests.support.invoices.business import ADDRESS, invoicing_platform, register_buyer, request_invoice
 from veltrix.invoices.layout import sheet_of
 
 
 async def test_seller_country_is_printed_only_for_foreign_buyers():
     """An older invoice, stored without a `look`, never shows the country."""
-    async with a_business() as (house, event):
+    async with invoicing_platform() as (platform, event):
         for buyer, shows_country in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
-            registration_id, link = await registered(house, event, buyer["country"])
-            await invoiced(house, link, buyer)
-            registration = await house.service.base.ports.queries.registration(registration_id)
-            [(invoice, texts)] = await house.service.features.invoices.read(registration)
+            registration_id, link = await register_buyer(platform, event, buyer["country"])
+            await request_invoice(platform, link, buyer)
+            registration = await platform.service.base.ports.queries.registration(registration_id)
+            [(invoice, texts)] = await platform.service.features.invoices.read(registration)
             assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == shows_country
             earlier = msgspec.structs.replace(texts, look=None)
             assert "Germany" not in sheet_of(invoice, earlier).data["seller"]
@@ -21,9 +21,9 @@ async def test_seller_country_is_printed_only_for_foreign_buyers():
 
 async def test_printed_country_name_does_not_follow_babel():
     """Only the country code is stored, and Babel would print "Bosnia & Herzegovina"."""
-    async with a_business() as (house, event):
-        registration_id, link = await registered(house, event, "BA")
-        await invoiced(house, link, ADDRESS | {"country": "BA"})
-        registration = await house.service.base.ports.queries.registration(registration_id)
-        [(invoice, texts)] = await house.service.features.invoices.read(registration)
+    async with invoicing_platform() as (platform, event):
+        registration_id, link = await register_buyer(platform, event, "BA")
+        await request_invoice(platform, link, ADDRESS | {"country": "BA"})
+        registration = await platform.service.base.ports.queries.registration(registration_id)
+        [(invoice, texts)] = await platform.service.features.invoices.read(registration)
         assert "Bosnia and Herzegovina" in sheet_of(invoice, texts).data["buyer"]

@@ -10,12 +10,19 @@ from datetime import date
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
-from tests.support.invoices.business import ADDRESS, BANK, SELLER, invoiced, workbook_rows
-from tests.support.payments.shop import a_shop, begun, bought, came, eventually, noticed
+from tests.support.invoices.business import ADDRESS, BANK, SELLER, request_invoice, workbook_rows
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_status,
+)
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import a_course
-from tests.support.series.series import jump
+from tests.support.series.date_changes import create_rebookable_series
+from tests.support.series.series import advance_clock_to
 from veltrix.domain import limits
 from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.payments.online.books.statements import ProviderStatements
@@ -25,7 +32,7 @@ WITH_OLD_RULES_TOO = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 BOB = {"name": "Bob", "email": "bob@example.org"}
 
 
-def category(key, amount_minor, tax_percent, **fields):
+def ticket_type_spec(key, amount_minor, tax_percent, **fields):
     price = {"amount_minor": amount_minor, "currency": "EUR"}
     return {"key": key, "title": key, "price": price, "tax_percent": tax_percent, **fields}
 
@@ -33,7 +40,7 @@ def category(key, amount_minor, tax_percent, **fields):
 OFFER = {
     "pools": [{"key": "main", "capacity": 99}],
     "payment": {"transfer": BANK, "at_door": True},
-    "categories": [category("std", 4000, 19), category("meal", 1500, 7, addon_to=["std"])],
+    "categories": [ticket_type_spec("std", 4000, 19), ticket_type_spec("meal", 1500, 7, addon_to=["std"])],
 }
 
 
@@ -56,29 +63,29 @@ class Books:
 
 
 class Treasurer:
-    def __init__(self, house, event):
-        self.house, self.event = house, event
+    def __init__(self, platform, event):
+        self.platform, self.event = platform, event
 
     async def post(self, registration, action, **body):
-        response = await self.house.organizer.post(
+        response = await self.platform.organizer.post(
             f"/v1/registrations/{registration}/{action}", json=body, headers={"idempotency-key": strong_key()}
         )
         assert response.is_success, response.text
 
     async def order(self, name="Ada", seats=1):
-        response = await self.house.register(self.event, person(name, seats, payment="at_door"))
+        response = await self.platform.register(self.event, person(name, seats, payment="at_door"))
         return response.json()["registration"]["id"]
 
     async def pay(self, registration, amount_minor, **fields):
         await self.post(registration, "payments", amount_minor=amount_minor, **fields)
 
     async def newest_registration(self):
-        page = await self.house.organizer.get(f"/v1/events/{self.event}/registrations")
+        page = await self.platform.organizer.get(f"/v1/events/{self.event}/registrations")
         return page.json()["items"][-1]["id"]
 
     async def books(self, month):
         """Export the month's books, and assert that the invoice and payment totals reconcile."""
-        books = Books(*(await workbook_rows(self.house, month))[:5])
+        books = Books(*(await workbook_rows(self.platform, month))[:5])
         if books.sums:
             invoices, credited, paid, refunded, uninvoiced, unpaid, overpaid, _, *unrefunded = (
                 round(row[-1] * 100) for row in books.sums
@@ -88,23 +95,23 @@ class Treasurer:
         return books
 
     async def close_february(self):
-        jump(self.house, "2031-03-09T12:00")
+        advance_clock_to(self.platform, "2031-03-09T12:00")
         return await self.books(FEBRUARY)
 
 
 @asynccontextmanager
-async def in_february(rules=limits.NEWEST_RULES):
-    async with a_house(rules_version=rules) as house:
-        await house.adopted()
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        jump(house, "2031-02-10T12:00")
-        yield Treasurer(house, await house.open_event(**OFFER))
+async def treasurer_in_february(rules=limits.NEWEST_RULES):
+    async with running_platform(rules_version=rules) as platform:
+        await platform.adopted()
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        advance_clock_to(platform, "2031-02-10T12:00")
+        yield Treasurer(platform, await platform.open_event(**OFFER))
 
 
 @WITH_OLD_RULES_TOO
 async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules):
     """Rules version 10 did not record the payer, so its refund shows the holder instead."""
-    async with in_february(rules) as treasurer:
+    async with treasurer_in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         february = await treasurer.close_february()
@@ -121,20 +128,20 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules)
 
 @WITH_OLD_RULES_TOO
 async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate(rules):
-    async with in_february(rules) as treasurer:
+    async with treasurer_in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
-        jump(treasurer.house, "2031-03-09T12:00")
+        advance_clock_to(treasurer.platform, "2031-03-09T12:00")
         await treasurer.post(ada, "addons", seat=1, category="meal")
         await treasurer.pay(ada, 1500)
         assert [(await treasurer.books(month)).sales for month in (FEBRUARY, MARCH)] == [{19: 40}, {7: 15}]
 
 
 async def test_instalments_with_one_reference_are_separate_payments():
-    async with in_february() as treasurer:
+    async with treasurer_in_february() as treasurer:
         ada, transfer = await treasurer.order(), {"source": "transfer", "reference": "rent"}
         await treasurer.pay(ada, 2000, **transfer)
-        jump(treasurer.house, "2031-03-09T12:00")
+        advance_clock_to(treasurer.platform, "2031-03-09T12:00")
         await treasurer.pay(ada, 1000, **transfer)
         await treasurer.pay(ada, 1000, **transfer)
         february, march = await treasurer.books(FEBRUARY), await treasurer.books(MARCH)
@@ -143,14 +150,14 @@ async def test_instalments_with_one_reference_are_separate_payments():
 
 
 async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
-    async with a_shop(categories=OFFER["categories"]) as (house, provider, event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        jump(house, "2031-02-10T12:00")
-        treasurer, (ada, link) = Treasurer(house, event), await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with online_shop(categories=OFFER["categories"]) as (platform, provider, event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        advance_clock_to(platform, "2031-02-10T12:00")
+        treasurer, (ada, link) = Treasurer(platform, event), await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        await noticed(house, payment)
-        await came(house, ada, "confirmed")
+        await send_payment_webhook(platform, payment)
+        await wait_for_status(platform, ada, "confirmed")
         await treasurer.post(ada, "cancel")
         await treasurer.post(ada, "money-returns")
 
@@ -161,7 +168,7 @@ async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
         february = await treasurer.close_february()
         (refund,) = provider.page_of(payment).refunds
         provider.fail_refund(refund)
-        await noticed(house, payment)
+        await send_payment_webhook(platform, payment)
         await eventually(lambda: has_amounts(MARCH, [40]))
         assert await treasurer.books(FEBRUARY) == february
         assert (february.sales, (await treasurer.books(MARCH)).sales) == ({}, {19: 40})
@@ -170,10 +177,10 @@ async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
 @WITH_OLD_RULES_TOO
 async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch, rules):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
-    async with in_february(rules) as treasurer:
-        house = treasurer.house
-        _, events = await a_course(house, **OFFER, slug="pottery")
-        await book(house, booking(events[:2], payment="at_door", invoice=ADDRESS))
+    async with treasurer_in_february(rules) as treasurer:
+        platform = treasurer.platform
+        _, events = await create_rebookable_series(platform, **OFFER, slug="pottery")
+        await book(platform, booking(events[:2], payment="at_door", invoice=ADDRESS))
         treasurer.event = events[1]
         ada = await treasurer.newest_registration()
         await treasurer.post(ada, "dates/payments", amount_minor=8000)
@@ -197,11 +204,11 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
 @WITH_OLD_RULES_TOO
 async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
-    async with in_february(rules) as treasurer:
-        events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
+    async with treasurer_in_february(rules) as treasurer:
+        events = [treasurer.event, await treasurer.platform.open_event(**OFFER, slug="again")]
         body = booking(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
-        booked = await book(treasurer.house, body)
+        booked = await book(treasurer.platform, body)
         assert booked.status_code == 200, booked.text
         ada = await treasurer.newest_registration()
         await treasurer.post(ada, "dates/payments", amount_minor=12000, source="transfer")
@@ -211,9 +218,9 @@ async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules
 
 
 async def test_separate_payments_for_one_booking_are_separate_lines():
-    async with in_february() as treasurer:
-        events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
-        await book(treasurer.house, booking(events, payment="at_door"))
+    async with treasurer_in_february() as treasurer:
+        events = [treasurer.event, await treasurer.platform.open_event(**OFFER, slug="again")]
+        await book(treasurer.platform, booking(events, payment="at_door"))
         for event in events:
             treasurer.event = event
             ada = await treasurer.newest_registration()
@@ -225,9 +232,9 @@ async def test_separate_payments_for_one_booking_are_separate_lines():
 
 @WITH_OLD_RULES_TOO
 async def test_a_late_payment_counts_in_the_first_open_month(rules):
-    async with in_february(rules) as treasurer:
+    async with treasurer_in_february(rules) as treasurer:
         ada, bob = await treasurer.order(), await treasurer.order("Bob")
-        await invoiced(treasurer.house, bob)
+        await request_invoice(treasurer.platform, bob)
         assert (await treasurer.books(FEBRUARY)).amounts == []
         await treasurer.pay(ada, 1000)
         february = await treasurer.close_february()
@@ -242,18 +249,18 @@ async def test_a_late_payment_counts_in_the_first_open_month(rules):
 
 @WITH_OLD_RULES_TOO
 async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_transfer(rules):
-    async with in_february(rules) as treasurer:
+    async with treasurer_in_february(rules) as treasurer:
         ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
         await treasurer.pay(ada, 4000)
         await treasurer.pay(cleo, 4000, reference="receipt 7")
-        await invoiced(treasurer.house, dan)
+        await request_invoice(treasurer.platform, dan)
         february = await treasurer.close_february()
-        renamed = await treasurer.house.organizer.patch(
+        renamed = await treasurer.platform.organizer.patch(
             f"/v1/events/{treasurer.event}", json={"title": "Ball"}
         )
         assert renamed.status_code == 200, renamed.text
         await treasurer.pay(cleo, -4000, mistaken=True)
-        await invoiced(treasurer.house, ada)
+        await request_invoice(treasurer.platform, ada)
         await treasurer.post(ada, "transfer", contact=BOB)
         await treasurer.post(dan, "cancel")
         assert await treasurer.books(FEBRUARY) == february
@@ -262,10 +269,10 @@ async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_tran
 
 
 async def test_an_erased_payer_has_no_name_in_a_closed_month():
-    async with in_february() as treasurer:
+    async with treasurer_in_february() as treasurer:
         await treasurer.pay(await treasurer.order(), 4000)
         february = await treasurer.close_february()
-        erased = await treasurer.house.organizer.post(
+        erased = await treasurer.platform.organizer.post(
             f"/v1/events/{treasurer.event}/erasures", json={"email": "ada@example.org"}
         )
         assert erased.status_code < 300, erased.text
@@ -282,10 +289,10 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
 @WITH_OLD_RULES_TOO
 async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
     """A payment recorded by mistake appears on no bank statement."""
-    async with in_february(rules) as treasurer:
+    async with treasurer_in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
-        jump(treasurer.house, "2031-02-12T12:00")
+        advance_clock_to(treasurer.platform, "2031-02-12T12:00")
         await treasurer.pay(ada, -4000, mistaken=True)
         february = await treasurer.books(FEBRUARY)
         assert (february.amounts, february.sales) == ([], {})
@@ -293,11 +300,11 @@ async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
 
 async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
     """The invoice's month is closed before the payment is recorded for an earlier, open month."""
-    async with in_february() as treasurer:
+    async with treasurer_in_february() as treasurer:
         ada = await treasurer.order()
-        jump(treasurer.house, "2031-03-09T12:00")
-        await invoiced(treasurer.house, ada, ADDRESS)
-        jump(treasurer.house, "2031-04-02T12:00")
+        advance_clock_to(treasurer.platform, "2031-03-09T12:00")
+        await request_invoice(treasurer.platform, ada, ADDRESS)
+        advance_clock_to(treasurer.platform, "2031-04-02T12:00")
         march = await treasurer.books(MARCH)
         await treasurer.pay(ada, 4000, day="2031-02-20")
         months = [await treasurer.books(month) for month in (FEBRUARY, MARCH, APRIL)]
@@ -306,9 +313,9 @@ async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
 
 
 async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
-    async with in_february() as treasurer:
+    async with treasurer_in_february() as treasurer:
         ada = await treasurer.order()
-        await invoiced(treasurer.house, ada, ADDRESS)
+        await request_invoice(treasurer.platform, ada, ADDRESS)
         await treasurer.close_february()
         await treasurer.post(ada, "cancel")
         sums = {row[0]: row[-1] for row in (await treasurer.books(MARCH)).sums if row[-1]}
@@ -317,18 +324,18 @@ async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
 
 async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
     """An event that is created further west afterwards has its documents in the next month."""
-    async with in_february() as treasurer:
-        house = treasurer.house
+    async with treasurer_in_february() as treasurer:
+        platform = treasurer.platform
 
         async def invoice_in(zone, slug):
-            treasurer.event = await house.open_event(**OFFER, slug=slug, time_zone=zone)
-            await invoiced(house, await treasurer.order())
+            treasurer.event = await platform.open_event(**OFFER, slug=slug, time_zone=zone)
+            await request_invoice(platform, await treasurer.order())
 
-        jump(house, "2031-03-01T02:00")
+        advance_clock_to(platform, "2031-03-01T02:00")
         await invoice_in("America/New_York", "east")
         await treasurer.books(FEBRUARY)
-        await invoiced(house, await treasurer.order("Bob"))
-        jump(house, "2031-03-01T07:00")
+        await request_invoice(platform, await treasurer.order("Bob"))
+        advance_clock_to(platform, "2031-03-01T07:00")
         february = await treasurer.books(FEBRUARY)
         assert len(february.documents) == 2
         await invoice_in("Pacific/Honolulu", "west")
@@ -339,9 +346,9 @@ async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
 
 async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
     """Otherwise the stale journal position would move a payment into the month that is already closed."""
-    async with in_february() as treasurer:
-        ada, base = await treasurer.order(), treasurer.house.service.base
-        jump(treasurer.house, "2031-04-02T12:00")
+    async with treasurer_in_february() as treasurer:
+        ada, base = await treasurer.order(), treasurer.platform.service.base
+        advance_clock_to(treasurer.platform, "2031-04-02T12:00")
         reading, resumed = asyncio.Event(), asyncio.Event()
 
         async def pause():

@@ -4,7 +4,13 @@ import msgspec
 import pypdfium2
 import pytest
 
-from tests.support.invoices.business import SELLER, a_business, invoiced, registered, words
+from tests.support.invoices.business import (
+    SELLER,
+    invoicing_platform,
+    register_buyer,
+    request_invoice,
+    text_of_pdf,
+)
 from veltrix.domain.countries import COUNTRIES
 from veltrix.formatting.postal_addresses import (
     PostalAddress,
@@ -63,20 +69,23 @@ def test_postcode_is_required_only_in_some_countries():
     assert [needs_postcode(country) for country in ("DE", "US", "IE", "HK", "AE")] == [True] * 2 + [False] * 3
 
 
-async def issued(house, event, buyer, language="en"):
+async def issue_invoice(platform, event, buyer, language="en"):
     """Issue an invoice, and return its PDF and XML."""
-    _, link = await registered(house, event)
-    house.public.headers["accept-language"] = language
-    await invoiced(house, link, buyer)
+    _, link = await register_buyer(platform, event)
+    platform.public.headers["accept-language"] = language
+    await request_invoice(platform, link, buyer)
     path = f"/v1/registrations/{link}/invoices"
-    path += "/" + str((await house.public.get(path)).json()["items"][-1]["id"])
-    return (await house.public.get(f"{path}/pdf")).content, (await house.public.get(f"{path}/xml")).text
+    path += "/" + str((await platform.public.get(path)).json()["items"][-1]["id"])
+    return (await platform.public.get(f"{path}/pdf")).content, (await platform.public.get(f"{path}/xml")).text
 
 
 async def test_an_invoice_from_canada_follows_its_conventions():
     """Paper size, dates and tax name follow the seller's country. Each address follows its own country."""
     address = {"country": "CA", "postal_code": "k1a0b1", "city": "Ottawa", "region": "Ontario"}
-    async with a_business(SELLER | address | {"vat_id": "", "tax_number": "123"}) as (house, event):
+    async with invoicing_platform(SELLER | address | {"vat_id": "", "tax_number": "123"}) as (
+        platform,
+        event,
+    ):
         buyer = {
             "name": "Works",
             "street": "1 Road",
@@ -84,8 +93,8 @@ async def test_an_invoice_from_canada_follows_its_conventions():
             "city": "London",
             "country": "GB",
         }
-        pdf, xml = await issued(house, event, buyer)
-        text = " ".join(words(pdf).split())
+        pdf, xml = await issue_invoice(platform, event, buyer)
+        text = " ".join(text_of_pdf(pdf).split())
         assert "Ottawa ON K1A 0B1 Canada" in text
         assert "1 Road London N1 1AA United Kingdom" in text
         assert "19% GST/HST on" in text
@@ -98,8 +107,8 @@ async def test_an_invoice_from_canada_follows_its_conventions():
 
 async def test_a_swiss_invoice_has_swiss_words_and_numbers():
     address = {"country": "CH", "postal_code": "8001", "city": "Zürich", "vat_id": "CHE-100.155.212 MWST"}
-    async with a_business(SELLER | address) as (house, event):
-        text = words((await issued(house, event, {"name": "Werk", "city": "Bern"}, "de"))[0])
+    async with invoicing_platform(SELLER | address) as (platform, event):
+        text = text_of_pdf((await issue_invoice(platform, event, {"name": "Werk", "city": "Bern"}, "de"))[0])
         assert "MWST auf € 100.00" in text
         assert "USt" not in text
         assert "Schweiz" not in text
@@ -107,13 +116,13 @@ async def test_a_swiss_invoice_has_swiss_words_and_numbers():
 
 async def test_issued_invoice_keeps_its_address_layout_when_the_library_changes(monkeypatch):
     """An invoice from release 0.7.0 has no stored conventions and keeps the German layout."""
-    async with a_business() as (house, event):
-        registration_id, link = await registered(house, event)
-        await invoiced(
-            house, link, {"name": "Works", "postal_code": "N1 1AA", "city": "London", "country": "GB"}
+    async with invoicing_platform() as (platform, event):
+        registration_id, link = await register_buyer(platform, event)
+        await request_invoice(
+            platform, link, {"name": "Works", "postal_code": "N1 1AA", "city": "London", "country": "GB"}
         )
-        registration = await house.ledger.registration(registration_id)
-        ((texts,),) = await read_texts(house.service.base.ports.vault, [registration])
+        registration = await platform.ledger.registration(registration_id)
+        ((texts,),) = await read_texts(platform.service.base.ports.vault, [registration])
     monkeypatch.setattr("veltrix.formatting.postal_addresses._rules", lambda _: {})
     (invoice,), released = registration.invoices, msgspec.structs.replace(texts, conventions=None)
     assert sheet_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]

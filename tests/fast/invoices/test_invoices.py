@@ -15,22 +15,22 @@ import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.invoices.business import (
     ADDRESS,
     BANK,
     COMPANY,
     SELLER,
     TAXED,
-    a_business,
     books,
-    invoiced,
-    paid,
-    registered,
+    invoicing_platform,
+    post_payment,
+    register_buyer,
+    request_invoice,
     sheets_of_month,
-    words,
+    text_of_pdf,
 )
-from tests.support.payments.shop import a_shop, begun, eventually
+from tests.support.payments.shop import eventually, online_shop, start_online_payment
+from tests.support.platform import local_today, person, running_platform, strong_key
 from tests.support.site.order_page import read
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
@@ -45,9 +45,9 @@ from veltrix.notification.mail.ticket_lines import balance_of
 
 
 async def test_company_invoice_is_available_as_pdf_and_xml():
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event, seats=2)
-        [invoice] = (await invoiced(house, link))["items"]
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event, seats=2)
+        [invoice] = (await request_invoice(platform, link))["items"]
         assert (invoice["number"], invoice["total_minor"], invoice["electronic"]) == (
             "PARTY-0001",
             23800,
@@ -55,26 +55,26 @@ async def test_company_invoice_is_available_as_pdf_and_xml():
         )
         assert invoice["kept_until"] == f"{local_today().year + 8}-12-31"
         base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
-        pdf = await house.public.get(f"{base}/pdf")
+        pdf = await platform.public.get(f"{base}/pdf")
         assert pdf.headers["content-type"] == "application/pdf"
-        pdf_text = words(pdf.content)
+        pdf_text = text_of_pdf(pdf.content)
         for text in ("PARTY-0001", "Example Engines Ltd", "PO 7781", "€200.00", "€38.00", "€238.00", "Ada"):
             assert text in pdf_text
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
         assert b"fx:ConformanceLevel" in pdf.content
-        xml = await house.public.get(f"{base}/xml")
+        xml = await platform.public.get(f"{base}/xml")
         root = ElementTree.fromstring(xml.content)
         assert root.findtext(".//{*}GrandTotalAmount") == "238.00"
-        again = await house.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf")
+        again = await platform.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf")
         assert again.content == pdf.content, "a document never changes"
 
 
 async def test_repeated_request_is_a_no_op_and_a_new_buyer_reissues_the_invoice():
-    async with a_business() as (house, event):
-        _, link = await registered(house, event)
-        assert len((await invoiced(house, link))["items"]) == 1
-        assert len((await invoiced(house, link))["items"]) == 1
-        documents = (await invoiced(house, link, {"name": "Ada Lovelace"}))["items"]
+    async with invoicing_platform() as (platform, event):
+        _, link = await register_buyer(platform, event)
+        assert len((await request_invoice(platform, link))["items"]) == 1
+        assert len((await request_invoice(platform, link))["items"]) == 1
+        documents = (await request_invoice(platform, link, {"name": "Ada Lovelace"}))["items"]
         assert [(document["cancels"], document["about"]) for document in documents] == [
             (False, None),
             (True, "PARTY-0001"),
@@ -87,10 +87,12 @@ async def test_repeated_request_is_a_no_op_and_a_new_buyer_reissues_the_invoice(
 
 
 async def test_invoicing_requires_complete_seller_details():
-    async with a_business(details=None) as (house, event):
-        _, link = await registered(house, event)
-        assert (await invoiced(house, link, status=409))["type"].endswith("no_invoice_details")
-        refused = await house.organizer.put("/v1/invoice-details", json={"name": "Harbour", "country": "XX"})
+    async with invoicing_platform(details=None) as (platform, event):
+        _, link = await register_buyer(platform, event)
+        assert (await request_invoice(platform, link, status=409))["type"].endswith("no_invoice_details")
+        refused = await platform.organizer.put(
+            "/v1/invoice-details", json={"name": "Harbour", "country": "XX"}
+        )
         faults = {error["field"] for error in refused.json()["errors"]}
         assert faults == {"/street", "/city", "/country", "/vat_id"}
 
@@ -99,82 +101,86 @@ async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
     details = {"name": "River Trust", "registration": "EIN 12-3456789", "receipts": True, "deductible": True}
     details["note"] = "Your gift is tax-deductible."
     ticket = {"key": "std", "title": "Gala", "price": {"amount_minor": 25000, "currency": "USD"}}
-    async with a_business(details, categories=[ticket | {"worth_minor": 8000}]) as (house, event):
-        registration, link = await registered(house, event)
-        assert (await invoiced(house, link, {}, 409))["type"].endswith("receipt_unpaid")
-        assert "as soon as everything is paid" in (await house.public.get(f"/r/{link}/invoice")).text
-        await paid(house, registration, 25000)
-        [receipt] = (await invoiced(house, link, {}))["items"]
+    async with invoicing_platform(details, categories=[ticket | {"worth_minor": 8000}]) as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        assert (await request_invoice(platform, link, {}, 409))["type"].endswith("receipt_unpaid")
+        assert "as soon as everything is paid" in (await platform.public.get(f"/r/{link}/invoice")).text
+        await post_payment(platform, registration, 25000)
+        [receipt] = (await request_invoice(platform, link, {}))["items"]
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
         base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
-        pdf_text = words((await house.public.get(f"{base}/pdf")).content)
+        pdf_text = text_of_pdf((await platform.public.get(f"{base}/pdf")).content)
         paid_on = format_day(local_today(), "en")
         assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(pdf_text.split())
-        documents, *_, sums, _ = await sheets_of_month(house)
+        documents, *_, sums, _ = await sheets_of_month(platform)
         assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])
         for text in ("Receipt", "EIN 12-3456789", "USD 80.00", "USD 170.00", "Thank you!", details["note"]):
             assert text in pdf_text
         assert "VAT" not in pdf_text
-        assert (await house.public.get(f"{base}/xml")).status_code == 404
-        await house.organizer.post(
+        assert (await platform.public.get(f"{base}/xml")).status_code == 404
+        await platform.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        await paid(house, registration, -25000)
-        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
+        await post_payment(platform, registration, -25000)
+        pdf_text = text_of_pdf(
+            (await platform.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content
+        )
         assert "Receipt PARTY-0001 over USD 250.00 no longer counts." in " ".join(pdf_text.split())
         assert "USD 170.00" not in pdf_text, "nobody deducts that gift"
         assert "deductible" not in pdf_text
 
 
 async def test_new_holder_cannot_see_the_buyers_invoice():
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event)
-        await invoiced(house, link)
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
-        response = await house.public.post(
+        response = await platform.public.post(
             f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
         )
         assert response.status_code == 200, response.text
-        link = house.signer.link(registration, 2)
-        assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"] == []
-        assert (await house.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).status_code == 404
-        organizer_response = await house.organizer.get(f"/v1/registrations/{registration}/invoices")
+        link = platform.signer.link(registration, 2)
+        assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"] == []
+        assert (await platform.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).status_code == 404
+        organizer_response = await platform.organizer.get(f"/v1/registrations/{registration}/invoices")
         assert len(organizer_response.json()["items"]) == 1
 
 
 async def test_invalid_prefix_and_month_get_readable_errors():
-    async with a_business() as (house, event):
-        refused = await house.organizer.put(f"/v1/events/{event}/invoice-prefix", json={"prefix": "HC 27/"})
+    async with invoicing_platform() as (platform, event):
+        refused = await platform.organizer.put(
+            f"/v1/events/{event}/invoice-prefix", json={"prefix": "HC 27/"}
+        )
         [fault] = refused.json()["errors"]
         assert "A-Z, 0-9" in fault["remedy"]
-        refused = await house.organizer.post("/v1/invoice-books", json={"month": "May"})
+        refused = await platform.organizer.post("/v1/invoice-books", json={"month": "May"})
         assert [error["fault"] for error in refused.json()["errors"]] == ["has the wrong format"]
 
 
 async def test_prefix_is_unique_and_fixed_after_the_first_invoice():
-    async with a_business() as (house, event):
-        other = await house.open_event(**(TAXED | {"slug": "other"}))
+    async with invoicing_platform() as (platform, event):
+        other = await platform.open_event(**(TAXED | {"slug": "other"}))
 
         async def set_prefix(event_id, prefix):
-            response = await house.organizer.put(
+            response = await platform.organizer.put(
                 f"/v1/events/{event_id}/invoice-prefix", json={"prefix": prefix}
             )
             return response.json().get("prefix") or response.json()["errors"][0]["fault"]
 
         assert await set_prefix(event, "HC27-") == "HC27-"
         assert await set_prefix(other, "hc27-") == "belongs to another event of yours"
-        _, link = await registered(house, event)
-        assert (await invoiced(house, link))["items"][0]["number"] == "HC27-0001"
+        _, link = await register_buyer(platform, event)
+        assert (await request_invoice(platform, link))["items"][0]["number"] == "HC27-0001"
         assert await set_prefix(event, "X-") == "can no longer be changed"
         assert await set_prefix(other, "OTHER/") != "OTHER/"
 
 
 async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monkeypatch):
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event)
-        [invoice] = (await invoiced(house, link))["items"]
-        await paid(house, registration, 12000)
-        erased = await house.organizer.post(
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        [invoice] = (await request_invoice(platform, link))["items"]
+        await post_payment(platform, registration, 12000)
+        erased = await platform.organizer.post(
             f"/v1/events/{event}/erasures",
             json={"email": "ada@example.org"},
             headers={"idempotency-key": strong_key()},
@@ -183,33 +189,33 @@ async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monke
         owed = {"registration": registration, "amount_minor": 100, "currency": "EUR"}
         assert erased.json()["not_returned"] == [owed]
         path = f"/v1/registrations/{registration}/invoices"
-        assert (await house.organizer.get(f"{path}/1/pdf")).status_code == 200
-        _, [payment], *_ = await sheets_of_month(house)
+        assert (await platform.organizer.get(f"{path}/1/pdf")).status_code == 200
+        _, [payment], *_ = await sheets_of_month(platform)
         assert payment[2] == "Erased person"
         now_ms = SystemClock().now_ms()
         wall_clock.freeze(now_ms + 9 * 366 * 86_400_000)
-        assert await house.service.features.invoices.keys.work.run_round() == 1
+        assert await platform.service.features.invoices.keys.work.run_round() == 1
 
         async def is_gone():
-            return (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
+            return (await platform.organizer.get(f"{path}/1/pdf")).status_code == 404
 
         await eventually(is_gone)
-        [remaining] = (await house.organizer.get(path)).json()["items"]
+        [remaining] = (await platform.organizer.get(path)).json()["items"]
         assert (remaining["number"], remaining["buyer"], remaining["unreadable"]) == (
             "PARTY-0001",
             None,
             False,
         )
-        assert (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
+        assert (await platform.organizer.get(f"{path}/1/pdf")).status_code == 404
 
 
 async def test_an_invoice_is_kept_as_long_as_its_corrections():
     """An invoice shares its names and addresses with its cancellation, so both expire together."""
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event)
-        await invoiced(house, link)
-        await invoiced(house, link, ADDRESS)
-        stored = await house.service.base.ports.queries.registration(registration)
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        await request_invoice(platform, link, ADDRESS)
+        stored = await platform.service.base.ports.queries.registration(registration)
         first, cancellation, other = stored.invoices
         stored.invoices = (
             replace(first, date="2030-12-30"),
@@ -221,55 +227,55 @@ async def test_an_invoice_is_kept_as_long_as_its_corrections():
 
 
 async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payment(monkeypatch):
-    async with a_business(payment={"at_door": True, "transfer": BANK}) as (house, event):
-        created = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
-        assert "to pay at the door" in (await house.public.get(f"/r/{created['link']}")).text
-        entry = await house.service.base.event_cache.latest(event)
+    async with invoicing_platform(payment={"at_door": True, "transfer": BANK}) as (platform, event):
+        created = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
+        assert "to pay at the door" in (await platform.public.get(f"/r/{created['link']}")).text
+        entry = await platform.service.base.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + 86_400_000
         wall_clock.freeze(later_ms)
-        assert "to pay at the door" not in (await house.public.get(f"/r/{created['link']}")).text
-        await invoiced(house, created["link"])
-        registration = await house.service.base.ports.queries.registration(created["registration"]["id"])
-        ((invoice, texts),) = await house.service.features.invoices.read(registration)
+        assert "to pay at the door" not in (await platform.public.get(f"/r/{created['link']}")).text
+        await request_invoice(platform, created["link"])
+        registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
+        ((invoice, texts),) = await platform.service.features.invoices.read(registration)
         sheet = str(sheet_of(invoice, texts).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
         assert not balance_of(registration, entry.event, later_ms).at_door
 
 
 async def test_order_page_offers_an_invoice_once_seller_details_exist():
-    async with a_business(details=None) as (house, event):
-        _, link = await registered(house, event)
-        assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        assert "Create invoice" in (await house.public.get(f"/r/{link}/invoice")).text
+    async with invoicing_platform(details=None) as (platform, event):
+        _, link = await register_buyer(platform, event)
+        assert 'id="invoice"' not in (await platform.public.get(f"/r/{link}")).text
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        assert "Create invoice" in (await platform.public.get(f"/r/{link}/invoice")).text
         form = {"key": strong_key(), "name": "Example Engines Ltd", "country": "GB"}
-        sent = await house.public.post(f"/r/{link}/invoice", data=form)
+        sent = await platform.public.post(f"/r/{link}/invoice", data=form)
         assert sent.status_code == 303
-        page = (await house.public.get(sent.headers["location"])).text
+        page = (await platform.public.get(sent.headers["location"])).text
         assert "The invoice is ready." in page
-        page = (await house.public.get(f"/r/{link}/invoice")).text
+        page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert f"/v1/registrations/{link}/invoices/1/pdf" in page
         assert "Change name or address" in page
 
 
 async def test_books_list_deleted_invoices_without_their_files():
-    async with a_business() as (house, event):
+    async with invoicing_platform() as (platform, event):
         for name in ("Ada", "Bo"):
-            registration, link = await registered(house, event, name)
-            await invoiced(house, link)
-        base = house.service.base
+            registration, link = await register_buyer(platform, event, name)
+            await request_invoice(platform, link)
+        base = platform.service.base
         stored = await base.ports.queries.registration(registration)
         entry = await base.event_cache.latest(event)
-        await house.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
+        await platform.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
 
         async def is_gone():
-            return (await house.organizer.get(file)).status_code == 404
+            return (await platform.organizer.get(file)).status_code == 404
 
         await eventually(is_gone)
         month = stored.invoices[0].date[:7]
-        with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             assert set(archive.namelist()) == {f"{month}.xlsx", "PARTY-0001.pdf", "PARTY-0001.xml"}
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
         assert [row[0] for row in sheets.get_sheet_by_index(0).to_python()[1:]] == [
@@ -279,18 +285,18 @@ async def test_books_list_deleted_invoices_without_their_files():
 
 
 async def test_the_books_of_a_month_match_payments_and_refunds():
-    async with a_business(payment={"transfer": BANK}) as (house, event):
-        ids = [(await registered(house, event, name))[0] for name in ("Ada", "Bo")]
+    async with invoicing_platform(payment={"transfer": BANK}) as (platform, event):
+        ids = [(await register_buyer(platform, event, name))[0] for name in ("Ada", "Bo")]
         for registration in ids:
-            await invoiced(house, registration)
-            await paid(house, registration, 11900)
-        await paid(house, ids[1], -5000)
-        await house.organizer.post(
+            await request_invoice(platform, registration)
+            await post_payment(platform, registration, 11900)
+        await post_payment(platform, ids[1], -5000)
+        await platform.organizer.post(
             f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        await paid(house, ids[1], -900)
+        await post_payment(platform, ids[1], -900)
         month = local_today().strftime("%Y-%m")
-        with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             assert archive.testzip() is None
             names = set(archive.namelist())
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
@@ -308,124 +314,128 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
 
 async def test_pdf_text_is_not_hyphenated_and_xml_vat_ids_have_no_spaces():
     details = SELLER | {"vat_id": "DE 123 456 788", "email": "treasurer@harbour-society.example.org"}
-    async with a_business(details) as (house, event):
-        _, link = await registered(house, event)
+    async with invoicing_platform(details) as (platform, event):
+        _, link = await register_buyer(platform, event)
         buyer = {
             "name": "Universitätsbibliothek",
             "street": "Maximilianstraße 12",
             "vat_id": "gb 980 7806 84",
         }
-        await invoiced(house, link, buyer)
+        await request_invoice(platform, link, buyer)
         base = f"/v1/registrations/{link}/invoices/1"
-        pdf_text = words((await house.public.get(f"{base}/pdf")).content)
+        pdf_text = text_of_pdf((await platform.public.get(f"{base}/pdf")).content)
         for text in (details["email"], buyer["name"], buyer["street"]):
             assert text in pdf_text
-        xml = (await house.public.get(f"{base}/xml")).text
+        xml = (await platform.public.get(f"{base}/xml")).text
         assert 'schemeID="VA">DE123456788<' in xml
         assert 'schemeID="VA">GB980780684<' in xml
 
 
 async def test_invoice_renders_with_unsupported_characters_and_long_names():
-    async with a_business(title="Party 🎉 日本") as (house, event):
-        _, link = await registered(house, event)
+    async with invoicing_platform(title="Party 🎉 日本") as (platform, event):
+        _, link = await register_buyer(platform, event)
         buyer = {"name": "王小明 " + "Donaudampfschifffahrtsgesellschaft" * 4, "city": "한국 \ue000"}
-        [invoice] = (await invoiced(house, link, buyer))["items"]
+        [invoice] = (await request_invoice(platform, link, buyer))["items"]
         base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
-        pdf = await house.public.get(f"{base}/pdf")
+        pdf = await platform.public.get(f"{base}/pdf")
         assert pdf.status_code == 200
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
-        assert "🎉" not in words(pdf.content), "also where a font has it"
-        assert "王小明" in (await house.public.get(f"{base}/xml")).text
+        assert "🎉" not in text_of_pdf(pdf.content), "also where a font has it"
+        assert "王小明" in (await platform.public.get(f"{base}/xml")).text
 
 
 async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice():
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event, seats=2)
-        await invoiced(house, link)
-        seat = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event, seats=2)
+        await request_invoice(platform, link)
+        seat = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ][1]
         contact = {"name": "Bo", "email": "bo@example.org"}
-        await house.public.post(
+        await platform.public.post(
             f"/v1/registrations/{link}/transfer",
             json={"contact": contact, "seat": seat["number"]},
             headers={"idempotency-key": strong_key()},
         )
-        received = house.signer.link(received_id(registration, seat["number"]), 1)
-        listing = (await house.public.get(f"/v1/registrations/{received}/invoices")).json()
+        received = platform.signer.link(received_id(registration, seat["number"]), 1)
+        listing = (await platform.public.get(f"/v1/registrations/{received}/invoices")).json()
         assert (listing["items"], listing["may_ask"]) == ([], False)
-        assert (await invoiced(house, received, status=403))["type"].endswith("organizer_must_change")
-        assert "Create invoice" not in (await house.public.get(f"/r/{received}")).text
-        assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
+        assert (await request_invoice(platform, received, status=403))["type"].endswith(
+            "organizer_must_change"
+        )
+        assert "Create invoice" not in (await platform.public.get(f"/r/{received}")).text
+        assert len((await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
 async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
-    async with a_business(rules_version=10) as (house, event):
-        registration, link = await registered(house, event, seats=3)
-        await paid(house, registration, 35700)
-        await invoiced(house, link, ADDRESS)
+    async with invoicing_platform(rules_version=10) as (platform, event):
+        registration, link = await register_buyer(platform, event, seats=3)
+        await post_payment(platform, registration, 35700)
+        await request_invoice(platform, link, ADDRESS)
         transferred_ids = []
         for seat in (2, 3):
             body = {"contact": {"name": "Bo", "email": f"bo{seat}@example.org"}, "seat": seat}
             headers = {"idempotency-key": strong_key()}
-            await house.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
+            await platform.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
             transferred_ids.append(received_id(registration, seat))
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{transferred_ids[0]}/cancel",
             json={},
             headers={"idempotency-key": strong_key()},
         )
-        await paid(house, transferred_ids[0], -10000)
-        await invoiced(house, house.signer.link(transferred_ids[0], 1), status=403)
-        assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["total_minor"] == 23800
-        documents = (await invoiced(house, link, ADDRESS | {"order": "PO 2"}))["items"]
+        await post_payment(platform, transferred_ids[0], -10000)
+        await request_invoice(platform, platform.signer.link(transferred_ids[0], 1), status=403)
+        assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()[
+            "total_minor"
+        ] == 23800
+        documents = (await request_invoice(platform, link, ADDRESS | {"order": "PO 2"}))["items"]
         assert [document["total_minor"] for document in documents] == [35700, 11900, 1900, 23800, 23800]
         base = f"/v1/registrations/{link}/invoices"
-        assert "cancels the lines below on PARTY-0001" in words(
-            (await house.public.get(f"{base}/2/pdf")).content
+        assert "cancels the lines below on PARTY-0001" in text_of_pdf(
+            (await platform.public.get(f"{base}/2/pdf")).content
         )
-        assert "Paid. Thank you" in words((await house.public.get(f"{base}/5/pdf")).content)
-        assert "cancels lines of PARTY-0001" in (await house.public.get(f"/r/{link}/invoice")).text
-        _, _, sums, still_open = await sheets_of_month(house)
+        assert "Paid. Thank you" in text_of_pdf((await platform.public.get(f"{base}/5/pdf")).content)
+        assert "cancels lines of PARTY-0001" in (await platform.public.get(f"/r/{link}/invoice")).text
+        _, _, sums, still_open = await sheets_of_month(platform)
         assert ([row[-1] for row in sums][4:], still_open) == ([0.0] * 4, [])
 
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
     monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
-    async with a_house(rules_version=8) as house:
-        await house.adopted()
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        registration, _ = await registered(house, await house.open_event(**TAXED))
-        assert (await invoiced(house, registration))["items"][-1]["total_minor"] == 2 * 11900
-        base, now_ms = house.service.base, house.clock.now_ms
+    async with running_platform(rules_version=8) as platform:
+        await platform.adopted()
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        registration, _ = await register_buyer(platform, await platform.open_event(**TAXED))
+        assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
+        base, now_ms = platform.service.base, platform.clock.now_ms
         adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
         await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
         await base.submitter.gateway.require_rules(0, 9)
 
         async def is_corrected():
-            documents = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
+            documents = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
                 "items"
             ]
             return [document["total_minor"] for document in documents[-2:]] == [2 * 11900, 11900]
 
-        order = order_of(await house.ledger.registration(registration))
+        order = order_of(await platform.ledger.registration(registration))
         await base.billing.charges_changed("acme", [order])  # as the journal does when it converts old facts
         await eventually(is_corrected)
 
 
 async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
-    async with a_business() as (house, event):
+    async with invoicing_platform() as (platform, event):
         unpaid, fully_paid, partly_paid = [
-            (await registered(house, event, name))[0] for name in ("Ada", "Bo", "Cleo")
+            (await register_buyer(platform, event, name))[0] for name in ("Ada", "Bo", "Cleo")
         ]
         for registration_id in (unpaid, fully_paid, partly_paid):
-            await invoiced(house, registration_id)
-        await paid(house, fully_paid, 11900)
-        await paid(house, partly_paid, 5000)
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+            await request_invoice(platform, registration_id)
+        await post_payment(platform, fully_paid, 11900)
+        await post_payment(platform, partly_paid, 5000)
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
 
         async def documents_of(registration):
-            documents = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
+            documents = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
                 "items"
             ]
             return [(registration_id["cancels"], registration_id["about"]) for registration_id in documents]
@@ -437,28 +447,28 @@ async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
         assert await documents_of(fully_paid) == [(False, None)]
 
         async def is_reduced_to_paid_amount():
-            documents = (await house.organizer.get(f"/v1/registrations/{partly_paid}/invoices")).json()[
+            documents = (await platform.organizer.get(f"/v1/registrations/{partly_paid}/invoices")).json()[
                 "items"
             ]
             return [registration_id["total_minor"] for registration_id in documents] == [11900, 11900, 5000]
 
         await eventually(is_reduced_to_paid_amount)
-        sums = {row[0]: row[-1] for row in (await sheets_of_month(house))[2]}
+        sums = {row[0]: row[-1] for row in (await sheets_of_month(platform))[2]}
         assert sums["Invoices"] + sums["Cancellations"] == sums["Payments"] == 169.0
         assert not any(value for name, value in sums.items() if "paid" in name.lower())
 
 
 async def test_data_export_has_issued_and_requested_invoices_even_after_transfer():
-    async with a_business() as (house, event):
-        _, link = await registered(house, event)
-        await invoiced(house, link)
-        free = await house.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
+    async with invoicing_platform() as (platform, event):
+        _, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        free = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
         body = person("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
-        assert (await house.register(free, body)).status_code == 201
+        assert (await platform.register(free, body)).status_code == 201
 
         async def invoices_of(name):
             query = {"email": f"{name}@example.org"}
-            events = (await house.organizer.get("/v1/people/export", params=query)).json()["events"]
+            events = (await platform.organizer.get("/v1/people/export", params=query)).json()["events"]
             return [
                 (document["number"], document["buyer"]["name"])
                 for event_data in events
@@ -467,10 +477,10 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
 
         expected = [(None, COMPANY["name"]), ("PARTY-0001", COMPANY["name"])]
         assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
-        by_link = (await house.public.get(f"/v1/registrations/{link}/export")).json()["events"][0]
+        by_link = (await platform.public.get(f"/v1/registrations/{link}/export")).json()["events"][0]
         assert [document["attendees"] for document in by_link["invoices"]] == [["Ada"]]
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
-        await house.public.post(
+        await platform.public.post(
             f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
         )
         assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
@@ -479,12 +489,14 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
 
 async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
     """No legal retention period applies without an invoice."""
-    async with a_business() as (house, _):
-        free = await house.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        created = (await house.register(free, person("Ada") | {"invoice": COMPANY})).json()
-        registration = await house.service.base.ports.queries.registration(created["registration"]["id"])
-        assert (await read_wish(house.service.base.ports.vault, registration)).buyer.name == COMPANY["name"]
-        erased = await house.organizer.post(
+    async with invoicing_platform() as (platform, _):
+        free = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
+        created = (await platform.register(free, person("Ada") | {"invoice": COMPANY})).json()
+        registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
+        assert (await read_wish(platform.service.base.ports.vault, registration)).buyer.name == COMPANY[
+            "name"
+        ]
+        erased = await platform.organizer.post(
             f"/v1/events/{free}/erasures",
             json={"email": "ada@example.org"},
             headers={"idempotency-key": strong_key()},
@@ -492,104 +504,107 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
         assert erased.status_code == 200, erased.text
 
         async def is_gone():
-            return await read_wish(house.service.base.ports.vault, registration) is None
+            return await read_wish(platform.service.base.ports.vault, registration) is None
 
         await eventually(is_gone)
 
 
 async def test_invoice_form_is_prefilled_with_the_company_from_the_order():
-    async with a_shop() as (house, _, event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        link = (await house.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
-        page = (await house.public.get(f"/r/{link}/invoice")).text
+    async with online_shop() as (platform, _, event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        link = (await platform.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
+        page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert f'value="{COMPANY["name"]}"' in page
         assert "comes with the confirmation" in page and "Create invoice" in page
 
 
 async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
-    async with a_business(payment={"online": {}}) as (house, event):
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    async with invoicing_platform(payment={"online": {}}) as (platform, event):
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         body = person("Ada") | {"invoice": COMPANY}
-        created = (await house.register(event, body)).json()
+        created = (await platform.register(event, body)).json()
         link = created["link"]
-        assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
-        assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
-        path = f"/practice-payments/{(await begun(house, link))['id']}"
-        assert (await house.public.post(path, data={"do": "pay"})).status_code == 303
-        page = (await house.public.get(f"/r/{link}/paid", follow_redirects=True)).text
+        assert 'id="invoice"' not in (await platform.public.get(f"/r/{link}")).text
+        assert (await request_invoice(platform, link, status=409))["type"].endswith("practice_invoice")
+        path = f"/practice-payments/{(await start_online_payment(platform, link))['id']}"
+        assert (await platform.public.post(path, data={"do": "pay"})).status_code == 303
+        page = (await platform.public.get(f"/r/{link}/paid", follow_redirects=True)).text
         assert "You’re going" in page
-        dialog = await read(house, f"/r/{link}/invoice")
+        dialog = await read(platform, f"/r/{link}/invoice")
         assert ("comes with the confirmation" in dialog, "Create invoice" in dialog) == (False, False)
-        assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
-        assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
-        _, payments, sums, _ = await sheets_of_month(house)
+        assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
+        assert (await request_invoice(platform, link, status=409))["type"].endswith("practice_invoice")
+        _, payments, sums, _ = await sheets_of_month(platform)
         assert (payments, sums) == ([], [])
 
 
 @pytest.mark.parametrize("with_order", [True, False])
 async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(with_order):
-    async with a_business(payment={"online": {}, "transfer": BANK}) as (house, event):
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         body = person("Ada") | {"payment": "online"} | ({"invoice": COMPANY} if with_order else {})
-        created = (await house.register(event, body)).json()
+        created = (await platform.register(event, body)).json()
         registration, link = created["registration"]["id"], created["link"]
-        path, payment = f"/v1/registrations/{registration}", (await begun(house, link))["id"]
-        assert (await house.organizer.get(f"{path}/invoices")).json()["items"] == []
-        await house.public.post(f"/practice-payments/{payment}", data={"do": "pay"}, follow_redirects=True)
-        (sample,) = (await invoiced(house, registration))["items"]
+        path, payment = (
+            f"/v1/registrations/{registration}",
+            (await start_online_payment(platform, link))["id"],
+        )
+        assert (await platform.organizer.get(f"{path}/invoices")).json()["items"] == []
+        await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"}, follow_redirects=True)
+        (sample,) = (await request_invoice(platform, registration))["items"]
         assert (sample["number"], sample["practice"], sample["electronic"]) == ("PRACTICE-0000", True, False)
-        assert (await invoiced(house, registration, {"name": "Other"}, 409))["type"].endswith(
+        assert (await request_invoice(platform, registration, {"name": "Other"}, 409))["type"].endswith(
             "practice_invoice"
         )
         refund = {"payment": payment, "amount_minor": 1900, "accept_less": True}
-        assert (await house.organizer.post(f"{path}/refunds", json=refund)).status_code == 200
-        text = words((await house.organizer.get(f"{path}/invoices/{sample['id']}/pdf")).content)
+        assert (await platform.organizer.post(f"{path}/refunds", json=refund)).status_code == 200
+        text = text_of_pdf((await platform.organizer.get(f"{path}/invoices/{sample['id']}/pdf")).content)
         assert all(part in text for part in ("Only for practice", COMPANY["name"], "€100.00"))
-        assert "PRACTICE-0000 (PDF)" in (await house.public.get(f"/r/{link}/invoice")).text
-        assert (await house.organizer.get(f"{path}/history")).status_code == 200
-        assert not any((await sheets_of_month(house))[:3])
-        real = (await house.register(event, person("Bo") | {"payment": "transfer"})).json()["link"]
-        (invoice,) = (await invoiced(house, real))["items"]
+        assert "PRACTICE-0000 (PDF)" in (await platform.public.get(f"/r/{link}/invoice")).text
+        assert (await platform.organizer.get(f"{path}/history")).status_code == 200
+        assert not any((await sheets_of_month(platform))[:3])
+        real = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()["link"]
+        (invoice,) = (await request_invoice(platform, real))["items"]
         assert (invoice["id"], invoice["practice"]) == (1, False)
 
 
 async def test_invoiced_order_is_not_offered_online_payment_in_test_mode():
-    async with a_business(payment={"online": {}, "transfer": BANK}) as (house, event):
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        created = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
-        assert "Pay online" in (await house.public.get(f"/r/{created['link']}")).text
-        await invoiced(house, created["link"])
-        page = (await house.public.get(f"/r/{created['link']}")).text
+    async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        created = (await platform.register(event, person("Ada") | {"payment": "transfer"})).json()
+        assert "Pay online" in (await platform.public.get(f"/r/{created['link']}")).text
+        await request_invoice(platform, created["link"])
+        page = (await platform.public.get(f"/r/{created['link']}")).text
         assert "Please transfer" in page
         assert "Pay online" not in page
 
 
 async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
-    async with a_business(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
-        house,
+    async with invoicing_platform(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
+        platform,
         event,
     ):
         for name in ("Ada", "Bo"):
-            registration, _ = await registered(house, event, name)
-            await paid(house, registration, 11900)
-        await invoiced(house, registration)
-        _, payments, *_ = await sheets_of_month(house)
-        view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            registration, _ = await register_buyer(platform, event, name)
+            await post_payment(platform, registration, 11900)
+        await request_invoice(platform, registration)
+        _, payments, *_ = await sheets_of_month(platform)
+        view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         assert payments[-1][5] == view["payment"]["reference"], "as on the invoice and the bank statement"
-        await paid(house, registration, 2000)  # too much
-        cleo, link = await registered(house, event, "Cleo", 2)
-        await paid(house, cleo, 23800)
-        await invoiced(house, cleo)
-        seat = (await house.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][1]
+        await post_payment(platform, registration, 2000)  # too much
+        cleo, link = await register_buyer(platform, event, "Cleo", 2)
+        await post_payment(platform, cleo, 23800)
+        await request_invoice(platform, cleo)
+        seat = (await platform.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][1]
         contact = {"name": "Dan", "email": "dan@example.org"}
-        await house.public.post(
+        await platform.public.post(
             f"/v1/registrations/{link}/transfer",
             json={"contact": contact, "seat": seat["number"]},
             headers={"idempotency-key": strong_key()},
         )
-        eve, _ = await registered(house, event, "Eve")
-        await invoiced(house, eve)
-        [*_, sums, unpaid] = await sheets_of_month(house)
+        eve, _ = await register_buyer(platform, event, "Eve")
+        await request_invoice(platform, eve)
+        [*_, sums, unpaid] = await sheets_of_month(platform)
         assert [(row[0], row[4], row[-1]) for row in unpaid] == [("PARTY-0003", COMPANY["name"], 119.0)]
         assert [(row[0], row[-1]) for row in sums] == [
             ("Invoices", 476.0),
@@ -611,15 +626,17 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
         "tax_percent": 7,
     }
     categories = [*TAXED["categories"], dinner]
-    async with a_business(payment={"transfer": BANK}, categories=categories) as (house, event):
+    async with invoicing_platform(payment={"transfer": BANK}, categories=categories) as (platform, event):
         seats = [{"category": "std"}, {"category": "dinner"}]
-        registration = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        await paid(house, registration["id"], 22600)
-        await invoiced(house, (await registered(house, event, "Bo"))[0])
+        registration = (await platform.register(event, person("Ada") | {"seats": seats})).json()[
+            "registration"
+        ]
+        await post_payment(platform, registration["id"], 22600)
+        await request_invoice(platform, (await register_buyer(platform, event, "Bo"))[0])
         month = local_today().strftime("%Y-%m")
 
         async def taxes():
-            with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             return [(row[0].split()[0], *row[2:]) for row in sheets.get_sheet_by_index(2).to_python()[1:]]
 
@@ -631,12 +648,12 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
             ("Together", 7.0, 100.0, 7.0, 107.0),
             ("Together", *taxed),
         ]
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{registration['id']}/cancel",
             json={"seat": registration["seats"][1]["number"]},
             headers={"idempotency-key": strong_key()},
         )
-        await paid(house, registration["id"], -10700)
+        await post_payment(platform, registration["id"], -10700)
         assert [row for row in await taxes() if row[-1]] == [
             with_invoice,
             ("Without", 19.0, 100.0, 19.0, 119.0),
@@ -645,16 +662,16 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
 
 
 async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
-    async with a_business(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
-        house,
+    async with invoicing_platform(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
+        platform,
         event,
     ):
-        ids = [(await registered(house, event, name))[0] for name in ("Ada", "Bo", "Cleo", "Dan")]
-        await invoiced(house, ids[0])
+        ids = [(await register_buyer(platform, event, name))[0] for name in ("Ada", "Bo", "Cleo", "Dan")]
+        await request_invoice(platform, ids[0])
 
         async def gross_sales():
             month = local_today().strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             taxes, sums = (sheets.get_sheet_by_index(index).to_python()[1:] for index in (2, 3))
             invoices, cancelled, received, refunded, uninvoiced, unpaid, overpaid, _ = (
@@ -664,22 +681,22 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
             return [row[-1] for row in taxes[:2]]
 
         for registration in ids[:2]:
-            await paid(house, registration, 21900)
+            await post_payment(platform, registration, 21900)
         assert await gross_sales() == [119.0, 119.0]
         for registration in ids[:2]:
-            await paid(house, registration, -10000)
+            await post_payment(platform, registration, -10000)
         assert await gross_sales() == [119.0, 119.0]
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{ids[2]}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        await paid(house, ids[2], 11900)  # nobody has a ticket for it
+        await post_payment(platform, ids[2], 11900)  # nobody has a ticket for it
         assert await gross_sales() == [119.0, 119.0]
-        await paid(house, ids[3], 11900)
+        await post_payment(platform, ids[3], 11900)
         for path, body in (
             ("money-returns", {"percent": 10}),
             ("payments", {"amount_minor": -1190}),
         ):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 f"/v1/registrations/{ids[3]}/{path}", json=body, headers={"idempotency-key": strong_key()}
             )
             assert response.status_code == 200, response.text
@@ -690,245 +707,257 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
     price = {"amount_minor": 10700, "currency": "EUR"}
     dinner = {"key": "dinner", "title": "Dinner", "price": price, "tax_percent": 7, "addon_to": ["std"]}
     offer = {"payment": {"transfer": BANK}, "categories": [*TAXED["categories"], dinner]}
-    async with a_business(**offer, pools=[{"key": "main", "capacity": 9}]) as (house, event):
+    async with invoicing_platform(**offer, pools=[{"key": "main", "capacity": 9}]) as (platform, event):
 
         async def post(path, **body):
-            response = await house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+            response = await platform.organizer.post(
+                path, json=body, headers={"idempotency-key": strong_key()}
+            )
             assert response.status_code == 200, response.text
             return response.json()
 
         async def uninvoiced_sales():
             month = local_today().strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             rows = sheets.get_sheet_by_index(2).to_python()[1:]
             return {row[2]: row[-1] for row in rows if row[0].startswith("Without") and row[-1]}
 
         order = person("Ada") | {"seats": [{"category": "std", "addons": ["dinner"]}]}
-        ada = (await house.register(event, order)).json()["registration"]
+        ada = (await platform.register(event, order)).json()["registration"]
         await post(f"/v1/registrations/{ada['id']}/cancel", seat=ada["seats"][1]["number"])
-        await paid(house, ada["id"], 22600)
+        await post_payment(platform, ada["id"], 22600)
         assert await uninvoiced_sales() == {19: 119.0}
-        await paid(house, ada["id"], -10700)
-        bo, _ = await registered(house, event, "Bo")
-        await paid(house, bo, 11900)
+        await post_payment(platform, ada["id"], -10700)
+        bo, _ = await register_buyer(platform, event, "Bo")
+        await post_payment(platform, bo, 11900)
         await post(f"/v1/registrations/{bo}/cancel")
-        await paid(house, bo, -11900)
-        await paid(house, bo, 11900)  # once more
+        await post_payment(platform, bo, -11900)
+        await post_payment(platform, bo, 11900)  # once more
         assert await uninvoiced_sales() == {19: 119.0}
-        cleo, _ = await registered(house, event, "Cleo")
-        await paid(house, cleo, 11900)
-        ticket = (await house.ledger.registration(cleo)).seats[0].number
+        cleo, _ = await register_buyer(platform, event, "Cleo")
+        await post_payment(platform, cleo, 11900)
+        ticket = (await platform.ledger.registration(cleo)).seats[0].number
         chosen = await post(f"/v1/registrations/{cleo}/addons", seat=ticket, category="dinner")
         await post(f"/v1/registrations/{cleo}/cancel", seat=chosen["registration"]["seats"][1]["number"])
-        await paid(house, cleo, 10700)
+        await post_payment(platform, cleo, 10700)
         await post(f"/v1/registrations/{cleo}/money-returns", keep=True)
         assert await uninvoiced_sales() == {7: 107.0, 19: 238.0}
-        dan, _ = await registered(house, event, "Dan")
+        dan, _ = await register_buyer(platform, event, "Dan")
         await post(f"/v1/events/{event}/cancel")
-        await paid(house, dan, 11900)
+        await post_payment(platform, dan, 11900)
         assert await uninvoiced_sales() == {7: 107.0, 19: 238.0}
 
 
 async def test_edit_form_is_prefilled_and_the_replaced_invoice_is_marked_cancelled():
-    async with a_business() as (house, event):
-        _, link = await registered(house, event)
-        assert re.search('name="city"[^>]* value=""', (await house.public.get(f"/r/{link}/invoice")).text)
-        await invoiced(house, link)
-        page = (await house.public.get(f"/r/{link}/invoice?edit=1")).text
+    async with invoicing_platform() as (platform, event):
+        _, link = await register_buyer(platform, event)
+        assert re.search('name="city"[^>]* value=""', (await platform.public.get(f"/r/{link}/invoice")).text)
+        await request_invoice(platform, link)
+        page = (await platform.public.get(f"/r/{link}/invoice?edit=1")).text
         for text in ('value="Example Engines Ltd"', 'value="London"', 'value="PO 7781"'):
             assert text in page
         assert '<option value="GB" selected>' in page
-        assert "cancelled" not in await read(house, f"/r/{link}/invoice")
-        await invoiced(house, link, COMPANY | {"city": "Leeds"})
-        page = (await house.public.get(f"/r/{link}/invoice")).text
+        assert "cancelled" not in await read(platform, f"/r/{link}/invoice")
+        await request_invoice(platform, link, COMPANY | {"city": "Leeds"})
+        page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert page.count(">cancelled<") == 1, "only the replaced invoice is marked"
 
 
 async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
     message = "is missing, and an invoice over €250.00 needs it"
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event, seats=3)
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event, seats=3)
         for ref in (registration, link):
-            refused = await invoiced(house, ref, {"name": "Example Engines Ltd"}, 422)
+            refused = await request_invoice(platform, ref, {"name": "Example Engines Ltd"}, 422)
             assert [(error["field"], error["fault"]) for error in refused["errors"]] == [
                 ("/buyer/street", message),
                 ("/buyer/postal_code", message),
                 ("/buyer/city", message),
             ]
-        listing = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
+        listing = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()
         assert (listing["total_minor"], listing["needs_address"]) == (35700, True)
         form = {"key": strong_key(), "name": "Example Engines Ltd", "city": "London", "country": "GB"}
-        page = await house.public.post(f"/r/{link}/invoice?lang=en", data=form)
+        page = await platform.public.post(f"/r/{link}/invoice?lang=en", data=form)
         assert page.status_code == 422
         assert message in page.text
         assert 'value="Example Engines Ltd"' in page.text, "the form keeps the input"
         order = person("Bob", 3) | {"invoice": {"city": "London"}}
-        refused = await house.register(event, order)
+        refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == [
             "/invoice/street",
             "/invoice/postal_code",
         ]
         order = person("Bob") | {"invoice": {"vat_id": "none"}}
-        refused = await house.register(event, order)
+        refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == ["/invoice/vat_id"]
-        assert (await house.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
+        assert (await platform.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
         without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
-        (invoice,) = (await invoiced(house, link, without_postcode))["items"]
+        (invoice,) = (await request_invoice(platform, link, without_postcode))["items"]
         assert not invoice["lacks_address"], "there are no postcodes"
 
 
 async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_threshold():
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event, seats=2)
-        await invoiced(house, link, ADDRESS | {"postal_code": ""})
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event, seats=2)
+        await request_invoice(platform, link, ADDRESS | {"postal_code": ""})
         message = "needs your full address"
-        assert message not in (await house.public.get(f"/r/{link}?lang=en")).text
-        added = await house.organizer.post(
+        assert message not in (await platform.public.get(f"/r/{link}?lang=en")).text
+        added = await platform.organizer.post(
             f"/v1/registrations/{registration}/seats",
             json={"category": "std"},
             headers={"idempotency-key": strong_key()},
         )
         assert added.status_code == 200, added.text
-        documents = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
+        documents = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
         assert [document["lacks_address"] for document in documents] == [False, False, True]
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert f"Your invoice {message}" in page
         assert f"/r/{link}/invoice?lang=en&amp;edit=1" in page
-        documents = (await invoiced(house, link, ADDRESS))["items"]
+        documents = (await request_invoice(platform, link, ADDRESS))["items"]
         assert not any(document["lacks_address"] for document in documents)
-        await paid(house, registration, 35700)
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        await post_payment(platform, registration, 35700)
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert message not in page
-        page = (await house.public.get(f"/r/{link}/invoice")).text
+        page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert ">paid<" in page, "although the document still asks for money"
 
 
 async def test_free_ticket_adds_no_vat_line():
     free = {"key": "child", "title": "Child"}
-    async with a_business(categories=[*TAXED["categories"], free]) as (house, event):
+    async with invoicing_platform(categories=[*TAXED["categories"], free]) as (platform, event):
         body = person("Ada") | {"seats": [{"category": "std"}, {"category": "child"}]}
-        link = (await house.register(event, body)).json()["link"]
-        await invoiced(house, link)
-        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).content)
+        link = (await platform.register(event, body)).json()["link"]
+        await request_invoice(platform, link)
+        pdf_text = text_of_pdf(
+            (await platform.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).content
+        )
         assert "19% VAT on €100.00" in pdf_text
         assert "0% VAT on" not in pdf_text.replace("19%", "")
 
 
 async def test_invoice_is_reissued_on_request_after_the_event_is_rescheduled():
-    async with a_business() as (house, event):
-        _, link = await registered(house, event)
-        await invoiced(house, link)
-        spec = (await house.organizer.get(f"/v1/events/{event}")).json()
+    async with invoicing_platform() as (platform, event):
+        _, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        spec = (await platform.organizer.get(f"/v1/events/{event}")).json()
         later = {name: f"{int(spec[name][:4]) + 1}{spec[name][4:]}" for name in ("starts_at", "ends_at")}
-        changed = await house.organizer.patch(f"/v1/events/{event}", json=later)
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json=later)
         assert changed.status_code == 200, changed.text
-        documents = (await invoiced(house, link))["items"]
+        documents = (await request_invoice(platform, link))["items"]
         assert [document["cancels"] for document in documents] == [False, True, False]
-        assert len((await invoiced(house, link))["items"]) == 3
+        assert len((await request_invoice(platform, link))["items"]) == 3
 
 
 async def test_invoice_issued_by_the_organizer_uses_the_buyers_language():
-    async with a_business() as (house, event):
+    async with invoicing_platform() as (platform, event):
         ada = person("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "de"}}
-        registration = (await house.register(event, ada)).json()["registration"]["id"]
+        registration = (await platform.register(event, ada)).json()["registration"]["id"]
         for buyer in ({}, COMPANY):
-            [*_, invoice] = (await invoiced(house, registration, buyer))["items"]
+            [*_, invoice] = (await request_invoice(platform, registration, buyer))["items"]
             path = f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf"
-            assert f"Rechnung {invoice['number']}" in words((await house.organizer.get(path)).content)
+            assert f"Rechnung {invoice['number']}" in text_of_pdf(
+                (await platform.organizer.get(path)).content
+            )
 
 
 async def test_no_invoice_is_issued_in_a_language_that_may_be_unfinished(monkeypatch):
     """The invoice would change when its labels are translated."""
     monkeypatch.setattr("veltrix.invoices.issuing.written_languages", lambda *_: ("de", "pl"))
-    async with a_business() as (house, event):
+    async with invoicing_platform() as (platform, event):
         ada = person("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "pl"}}
-        registration = (await house.register(event, ada)).json()["registration"]["id"]
-        [invoice] = (await invoiced(house, registration))["items"]
+        registration = (await platform.register(event, ada)).json()["registration"]["id"]
+        [invoice] = (await request_invoice(platform, registration))["items"]
         path = f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf"
-        assert f"Rechnung {invoice['number']}" in words((await house.organizer.get(path)).content)
+        assert f"Rechnung {invoice['number']}" in text_of_pdf((await platform.organizer.get(path)).content)
 
 
 async def test_cancellation_document_states_that_nothing_is_due():
-    async with a_business(payment={"transfer": BANK}) as (house, event):
-        registration, link = await registered(house, event)
-        await invoiced(house, link)
-        await house.organizer.post(
+    async with invoicing_platform(payment={"transfer": BANK}) as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        await platform.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
+        pdf_text = text_of_pdf(
+            (await platform.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content
+        )
         assert "Nothing is to be paid on this document. It cancels an invoice over €119.00." in pdf_text
         assert "IBAN" not in pdf_text
 
 
 async def test_cancelled_order_offers_no_new_invoice():
-    async with a_business() as (house, event):
-        registration, link = await registered(house, event)
-        await invoiced(house, link)
-        assert "Change name or address" in (await house.public.get(f"/r/{link}/invoice?lang=en")).text
-        await house.organizer.post(
+    async with invoicing_platform() as (platform, event):
+        registration, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        assert "Change name or address" in (await platform.public.get(f"/r/{link}/invoice?lang=en")).text
+        await platform.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        assert "Change name or address" not in (await house.public.get(f"/r/{link}/invoice?lang=en")).text
-        listing = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
+        assert "Change name or address" not in (await platform.public.get(f"/r/{link}/invoice?lang=en")).text
+        listing = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
         assert (len(listing["items"]), listing["total_minor"], listing["may_ask"]) == (2, 0, False)
 
 
 async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch):
     """After too many collisions, the prefix falls back to the event id."""
-    async with a_business() as (house, _):
+    async with invoicing_platform() as (platform, _):
         prefixes = set()
         for number in range(1, 5):
-            event = await house.open_event(**(TAXED | {"slug": f"pottery-for-beginners-2031-03-0{number}"}))
-            response = await house.organizer.get(f"/v1/events/{event}/invoice-prefix")
+            event = await platform.open_event(
+                **(TAXED | {"slug": f"pottery-for-beginners-2031-03-0{number}"})
+            )
+            response = await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")
             prefixes.add(response.json()["prefix"])
         assert prefixes == {f"PFB-31030{number}-" for number in range(1, 5)}
         monkeypatch.setattr(number_prefixes, "_TRIES", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
-            event = await house.open_event(**(TAXED | {"slug": slug}))
-            prefix = (await house.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]
+            event = await platform.open_event(**(TAXED | {"slug": slug}))
+            prefix = (await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]
         assert prefix == f"{event[-19:].upper()}-"
 
 
 async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
-    async with a_business() as (house, event):
-        created = (await house.register(event, person("Ada"))).json()
+    async with invoicing_platform() as (platform, event):
+        created = (await platform.register(event, person("Ada"))).json()
         link, registration = created["link"], created["registration"]["id"]
-        await invoiced(house, link)
+        await request_invoice(platform, link)
         category = TAXED["categories"][0] | {"tax_percent": 7}
-        changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": [category]})
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [category]})
         assert changed.status_code == 200, changed.text
-        assert len((await invoiced(house, link))["items"]) == 1
-        assert [document["cancels"] for document in (await invoiced(house, registration))["items"]] == [
+        assert len((await request_invoice(platform, link))["items"]) == 1
+        assert [
+            document["cancels"] for document in (await request_invoice(platform, registration))["items"]
+        ] == [
             False,
             True,
             False,
         ]
-        assert len((await invoiced(house, registration))["items"]) == 3
+        assert len((await request_invoice(platform, registration))["items"]) == 3
 
 
 async def test_buyer_can_request_an_invoice_until_six_months_after_the_event(monkeypatch):
-    async with a_business() as (house, event):
-        _, link = await registered(house, event)
+    async with invoicing_platform() as (platform, event):
+        _, link = await register_buyer(platform, event)
         ends = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
         for seconds, is_over in ((-1, False), (1, True)):
             now_ms = round(ends.timestamp() + seconds) * 1000
             wall_clock.freeze(now_ms)
-            page = (await house.public.get(f"/r/{link}/invoice")).text
+            page = (await platform.public.get(f"/r/{link}/invoice")).text
             assert ("Create invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
 
 
 async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
-    async with a_business(payment={"transfer": BANK}) as (house, event):
-        registration, _ = await registered(house, event, "Bo")
+    async with invoicing_platform(payment={"transfer": BANK}) as (platform, event):
+        registration, _ = await register_buyer(platform, event, "Bo")
         wall_clock.freeze()
-        await paid(house, registration, 11900)
-        await house.organizer.post(f"/v1/registrations/{registration}/cancel")
-        await paid(house, registration, -11900)
-        await paid(house, registration, 11900)
+        await post_payment(platform, registration, 11900)
+        await platform.organizer.post(f"/v1/registrations/{registration}/cancel")
+        await post_payment(platform, registration, -11900)
+        await post_payment(platform, registration, 11900)
         wall_clock.resume()
         month = local_today().strftime("%Y-%m")
-        with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
         rows = sheets.get_sheet_by_index(2).to_python()[1:]
         assert [row for row in rows if row[0].startswith("Without") and row[-1]] == []

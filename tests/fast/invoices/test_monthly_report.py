@@ -8,19 +8,19 @@ from xml.etree import ElementTree
 
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import local_today, person, strong_key
 from tests.support.invoices.business import (
     ADDRESS,
     BANK,
     SELLER,
     TAXED,
-    a_business,
     books,
-    invoiced,
-    paid,
-    words,
+    invoicing_platform,
+    post_payment,
+    request_invoice,
+    text_of_pdf,
 )
 from tests.support.payments.shop import eventually
+from tests.support.platform import local_today, person, strong_key
 
 OFFER = {
     "payment": {"transfer": BANK},
@@ -40,87 +40,93 @@ OFFER = {
 }
 
 
-class Month:
+class Bookkeeper:
     """A helper that places orders and keeps its own list of all payments and refunds."""
 
-    def __init__(self, house):
-        self.house = house
+    def __init__(self, platform):
+        self.platform = platform
         self.money = []
 
     async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **fields):
         """Place an order, and return its registration id and the amount due."""
         seat = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
         body = person(name) | {"seats": [seat] * seats} | fields
-        response = await self.house.register(event, body | ({} if invoice is None else {"invoice": invoice}))
+        response = await self.platform.register(
+            event, body | ({} if invoice is None else {"invoice": invoice})
+        )
         assert response.status_code == 201, response.text
         registration = response.json()["registration"]
         return registration["id"], registration["payment"]["due_minor"]
 
-    async def move(self, registration, amount_minor):
+    async def record_payment(self, registration, amount_minor):
         """Record a payment, or a refund if the amount is negative."""
-        await paid(self.house, registration, amount_minor)
+        await post_payment(self.platform, registration, amount_minor)
         self.money.append(amount_minor)
 
     async def post(self, path, **body):
-        response = await self.house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+        response = await self.platform.organizer.post(
+            path, json=body, headers={"idempotency-key": strong_key()}
+        )
         assert response.status_code < 300, response.text
 
 
-async def fifteen_orders(bookkeeper, event, other):
+async def place_fifteen_orders(bookkeeper, event, other):
     """Place orders that cover two VAT rates, a discount, add-ons, refunds, a receipt, a corrected name and
     a cancelled event.
     """
-    house = bookkeeper.house
+    platform = bookkeeper.platform
     for name in ("Ada", "Bo"):
-        await bookkeeper.move(*await bookkeeper.order(event, name))
-    await bookkeeper.move(*await bookkeeper.order(event, "Cleo", 2, dinner=True))
-    await bookkeeper.move(*await bookkeeper.order(event, "Dan", access_code="third", dinner=True))
-    await bookkeeper.move(*await bookkeeper.order(event, "Eve", invoice=None, dinner=True))
+        await bookkeeper.record_payment(*await bookkeeper.order(event, name))
+    await bookkeeper.record_payment(*await bookkeeper.order(event, "Cleo", 2, dinner=True))
+    await bookkeeper.record_payment(*await bookkeeper.order(event, "Dan", access_code="third", dinner=True))
+    await bookkeeper.record_payment(*await bookkeeper.order(event, "Eve", invoice=None, dinner=True))
     fay, due = await bookkeeper.order(event, "Fay", 3, dinner=True)
-    await bookkeeper.move(fay, due)
-    seats = (await house.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
+    await bookkeeper.record_payment(fay, due)
+    seats = (await platform.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
     await bookkeeper.post(f"/v1/registrations/{fay}/cancel", seat=seats[0]["number"])
-    await bookkeeper.move(fay, -7777)
+    await bookkeeper.record_payment(fay, -7777)
     gus, due = await bookkeeper.order(event, "Gus")
-    await bookkeeper.move(gus, due)
-    await invoiced(house, gus, ADDRESS | {"name": "Example Motors Ltd"})
+    await bookkeeper.record_payment(gus, due)
+    await request_invoice(platform, gus, ADDRESS | {"name": "Example Motors Ltd"})
     await bookkeeper.order(event, "Hal")  # pays next month
     ida, due = await bookkeeper.order(event, "Ida", 2)
-    await bookkeeper.move(ida, due - 1234)
+    await bookkeeper.record_payment(ida, due - 1234)
     jo, _ = await bookkeeper.order(event, "Jo")
     await bookkeeper.post(f"/v1/registrations/{jo}/cancel")
-    await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
+    await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
     kim, due = await bookkeeper.order(event, "Kim", invoice=None)
-    await bookkeeper.move(kim, due)
-    await invoiced(house, kim, {})
-    await house.organizer.put("/v1/invoice-details", json=SELLER)
+    await bookkeeper.record_payment(kim, due)
+    await request_invoice(platform, kim, {})
+    await platform.organizer.put("/v1/invoice-details", json=SELLER)
     orders = [await bookkeeper.order(other, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")]
     (lea, lea_due), (max_, _), (noa, noa_due), _ = orders
-    await bookkeeper.move(lea, lea_due)
-    await bookkeeper.move(max_, 12345)
-    await bookkeeper.move(noa, noa_due)
-    await house.organizer.post(f"/v1/events/{other}/cancel")
+    await bookkeeper.record_payment(lea, lea_due)
+    await bookkeeper.record_payment(max_, 12345)
+    await bookkeeper.record_payment(noa, noa_due)
+    await platform.organizer.post(f"/v1/events/{other}/cancel")
 
     async def max_invoice_is_corrected():
-        documents = (await house.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
+        documents = (await platform.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
         return [document["total_minor"] for document in documents][2:] == [12345]
 
     async def oto_owes_nothing():
-        documents = (await house.organizer.get(f"/v1/registrations/{orders[3][0]}/invoices")).json()["items"]
+        documents = (await platform.organizer.get(f"/v1/registrations/{orders[3][0]}/invoices")).json()[
+            "items"
+        ]
         return len(documents) == 2
 
     await eventually(max_invoice_is_corrected)
     await eventually(oto_owes_nothing)
-    await bookkeeper.move(lea, -lea_due)
-    await bookkeeper.move(max_, -2345)
+    await bookkeeper.record_payment(lea, -lea_due)
+    await bookkeeper.record_payment(max_, -2345)
 
 
 async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
-    async with a_business(**OFFER) as (house, event):
-        bookkeeper, name = Month(house), local_today().strftime("%Y-%m")
-        other = await house.open_event(**(TAXED | OFFER | {"slug": "ball"}))
-        await fifteen_orders(bookkeeper, event, other)
-        with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
+    async with invoicing_platform(**OFFER) as (platform, event):
+        bookkeeper, name = Bookkeeper(platform), local_today().strftime("%Y-%m")
+        other = await platform.open_event(**(TAXED | OFFER | {"slug": "ball"}))
+        await place_fifteen_orders(bookkeeper, event, other)
+        with zipfile.ZipFile(io.BytesIO(await books(platform, name))) as archive:
             files = {filename: archive.read(filename) for filename in archive.namelist()}
         workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{name}.xlsx")))
         documents, money, taxes, sums, unpaid = (
@@ -135,7 +141,7 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
         }
         for number, minor in gross.items():
             total = f"€{abs(minor) / 100:,.2f}"
-            assert total in words(files[f"{number}.pdf"]), number
+            assert total in text_of_pdf(files[f"{number}.pdf"]), number
             if f"{number}.xml" in files:
                 root = ElementTree.fromstring(files[f"{number}.xml"])
                 totals = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
@@ -162,13 +168,13 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
 
     The month of the invoice offsets it, so it is taxed once.
     """
-    async with a_business(**OFFER) as (house, event):
-        bookkeeper, today = Month(house), local_today()
+    async with invoicing_platform(**OFFER) as (platform, event):
+        bookkeeper, today = Bookkeeper(platform), local_today()
         before = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):
             name = day.strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await books(platform, name))) as archive:
                 workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{name}.xlsx")))
             return [
                 [row[-1] for row in workbook.get_sheet_by_index(index).to_python()[1:]] for index in (2, 3)
@@ -177,6 +183,6 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
         ada, due = await bookkeeper.order(event, "Ada", invoice=None)
         await bookkeeper.post(f"/v1/registrations/{ada}/payments", amount_minor=due, day=before.isoformat())
         closed = await taxes_and_sums(before)
-        await invoiced(house, ada, ADDRESS)
+        await request_invoice(platform, ada, ADDRESS)
         assert await taxes_and_sums(before) == closed
         assert await taxes_and_sums(today) == [[99.99, -99.99, 0], [99.99, 0, 0, 0, -99.99, 0, 0, 0]]

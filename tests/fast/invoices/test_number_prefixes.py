@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.invoices.number_prefixes import default_stem
 
 
@@ -24,10 +24,12 @@ def test_default_prefix_keeps_short_slugs_and_abbreviates_long_ones(slug, expect
 
 
 async def test_events_with_the_same_initials_get_different_prefixes():
-    async with a_house() as house:
+    async with running_platform() as platform:
         events = [
-            await house.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert-2031")
+            await platform.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert-2031")
         ]
-        responses = [await house.organizer.get(f"/v1/events/{event}/invoice-prefix") for event in events * 2]
+        responses = [
+            await platform.organizer.get(f"/v1/events/{event}/invoice-prefix") for event in events * 2
+        ]
         first, *others = (response.json()["prefix"] for response in responses)
         assert (first[:2], others) == ("HC", [f"{first}2-", first, f"{first}2-"])

@@ -7,9 +7,8 @@ SIREN.
 import msgspec
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
-from tests.support.invoices.business import SELLER, TAXED, a_business, invoiced, registered
+from tests.support.console.browsing import running_console
+from tests.support.invoices.business import SELLER, TAXED, invoicing_platform, register_buyer, request_invoice
 from tests.support.invoices.electronic import (
     FRENCH_COMPANY,
     FRENCH_SELLER,
@@ -18,6 +17,7 @@ from tests.support.invoices.electronic import (
     values,
     xml_documents,
 )
+from tests.support.platform import person
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.profiles import siren_of
 from veltrix.records.store import RecordStore
@@ -59,18 +59,20 @@ def test_siren_is_extracted_from_valid_company_identifiers(field, text, siren):
 
 
 async def test_a_leitweg_id_needs_its_check_digits_and_an_address():
-    async with a_business(GERMAN_SELLER) as (house, event):
+    async with invoicing_platform(GERMAN_SELLER) as (platform, event):
         wrong = {"name": "Stadt Beispiel", "leitweg_id": "991-12354-73"}
-        refused = (await house.register(event, person() | {"invoice": wrong})).json()
+        refused = (await platform.register(event, person() | {"invoice": wrong})).json()
         names = ["leitweg_id", "postal_code", "city"]
         assert [error["field"] for error in refused["errors"]] == [f"/invoice/{name}" for name in names]
-        registration, link = await registered(house, event)
-        refused = await invoiced(house, link, wrong, status=422)
+        registration, link = await register_buyer(platform, event)
+        refused = await request_invoice(platform, link, wrong, status=422)
         assert [error["field"] for error in refused["errors"]] == [f"/buyer/{name}" for name in names]
-        await invoiced(house, link, PUBLIC_BODY | {"leitweg_id": "Leitweg-ID 991\u201312345\u201373"})
-        (item,) = (await invoiced(house, link, PUBLIC_BODY))["items"]
+        await request_invoice(
+            platform, link, PUBLIC_BODY | {"leitweg_id": "Leitweg-ID 991\u201312345\u201373"}
+        )
+        (item,) = (await request_invoice(platform, link, PUBLIC_BODY))["items"]
         assert item["buyer"]["leitweg_id"] == "991-12345-73"
-        (xml,) = await xml_documents(house, registration)
+        (xml,) = await xml_documents(platform, registration)
         assert values(xml, "BuyerReference") == ["991-12345-73"]
 
 
@@ -80,17 +82,19 @@ def test_empty_leitweg_id_is_omitted_from_the_encoded_buyer():
 
 
 async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body():
-    async with a_business() as (house, event):
-        registration, _ = await registered(house, event)
-        assert not (await invoiced(house, registration, PUBLIC_BODY))["xrechnung"]
-        (before,) = await xml_documents(house, registration)
-        refused = await house.organizer.put(DETAILS, json=GERMAN_SELLER | {"phone": "none"})
+    async with invoicing_platform() as (platform, event):
+        registration, _ = await register_buyer(platform, event)
+        assert not (await request_invoice(platform, registration, PUBLIC_BODY))["xrechnung"]
+        (before,) = await xml_documents(platform, registration)
+        refused = await platform.organizer.put(DETAILS, json=GERMAN_SELLER | {"phone": "none"})
         assert [error["field"] for error in refused.json()["errors"]] == ["/phone"]
-        saved = await house.organizer.put(DETAILS, json=GERMAN_SELLER | {"phone": "040\u00a0123\u20134567 "})
+        saved = await platform.organizer.put(
+            DETAILS, json=GERMAN_SELLER | {"phone": "040\u00a0123\u20134567 "}
+        )
         assert saved.json()["phone"] == "040 123-4567"
-        assert (await invoiced(house, registration, PUBLIC_BODY))["xrechnung"]
-        await invoiced(house, registration, {})
-        documents = await xml_documents(house, registration)
+        assert (await request_invoice(platform, registration, PUBLIC_BODY))["xrechnung"]
+        await request_invoice(platform, registration, {})
+        documents = await xml_documents(platform, registration)
         assert documents[0] == before
         assert [b"xrechnung_3.0" in xml for xml in documents] == [False, False, True, True, False]
         assert values(documents[-1], "CompleteNumber") == values(documents[-1], "BuyerReference") == []
@@ -98,25 +102,25 @@ async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body(
 
 async def test_the_stored_details_have_only_the_released_fields():
     """Release 0.7.0 rejects unknown fields."""
-    async with a_business(GERMAN_SELLER, rules_version=10) as (house, event):
+    async with invoicing_platform(GERMAN_SELLER, rules_version=10) as (platform, event):
         records = RecordStore(
-            house.service.base.ports.documents, house.signer, house.entropy, "invoice_details", dict
+            platform.service.base.ports.documents, platform.signer, platform.entropy, "invoice_details", dict
         )
         released = {*SELLER, "tax_number", "registration", "email", "exempt", "receipts", "deductible"}
         assert set((await records.get("acme", "details")).value) == released
-        assert (await house.organizer.get(DETAILS)).json().items() >= GERMAN_SELLER.items()
-        registration, _ = await registered(house, event)
-        await invoiced(house, registration, PUBLIC_BODY)
-        assert b"xrechnung_3.0" in (await xml_documents(house, registration))[0]
+        assert (await platform.organizer.get(DETAILS)).json().items() >= GERMAN_SELLER.items()
+        registration, _ = await register_buyer(platform, event)
+        await request_invoice(platform, registration, PUBLIC_BODY)
+        assert b"xrechnung_3.0" in (await xml_documents(platform, registration))[0]
 
 
 async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
     """The stored address survives an erasure, so the person's data export must include it."""
-    async with a_business(FRENCH_SELLER | {"late_penalty": "12 % par an."}) as (house, event):
-        registration, _ = await registered(house, event)
-        await invoiced(house, registration, {})
-        await invoiced(house, registration, FRENCH_COMPANY)
-        private, credit_note, company = await xml_documents(house, registration)
+    async with invoicing_platform(FRENCH_SELLER | {"late_penalty": "12 % par an."}) as (platform, event):
+        registration, _ = await register_buyer(platform, event)
+        await request_invoice(platform, registration, {})
+        await request_invoice(platform, registration, FRENCH_COMPANY)
+        private, credit_note, company = await xml_documents(platform, registration)
         email, address = person()["contact"]["email"], "BuyerTradeParty/URIUniversalCommunication/URIID"
         assert values(private, address) == [email]
         assert (
@@ -129,7 +133,7 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
         )
         assert b"12 % par an.<" in company
         assert b"10 points" not in company
-        export = await house.organizer.get("/v1/people/export", params={"email": email})
+        export = await platform.organizer.get("/v1/people/export", params={"email": email})
         assert [invoice["buyer_email"] for invoice in export.json()["events"][0]["invoices"]] == [
             email,
             email,
@@ -138,10 +142,10 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
 
 
 async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_id():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(**TAXED)
-        registration, link = await registered(house, event)
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(**TAXED)
+        registration, link = await register_buyer(platform, event)
         owner, guest = await browser(), await browser()
         issue_path = f"/console/events/{event}/people/{registration}/invoices"
 
@@ -181,6 +185,6 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         assert await forms_with_leitweg_field() == [False, True, True], "an ID that was entered is kept"
         await owner.open(issue_path)
         await owner.send(form | {"leitweg_id": "04011000-ab12-08"})
-        assert values((await xml_documents(house, registration))[-1], "BuyerReference") == [
+        assert values((await xml_documents(platform, registration))[-1], "BuyerReference") == [
             "04011000-AB12-08"
         ]

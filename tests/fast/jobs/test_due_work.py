@@ -7,8 +7,14 @@ from itertools import pairwise
 
 import pytest
 
-from tests.support.outages import RESUMES_S, a_simulated_house, in_simulated_time, stalled_kinds
-from tests.support.payments.shop import TERMS, begun, bought, noticed, status
+from tests.support.outages import RESUMES_S, in_simulated_time, simulated_platform, stalled_kinds
+from tests.support.payments.shop import (
+    TERMS,
+    create_held_order,
+    send_payment_webhook,
+    start_online_payment,
+    status,
+)
 from veltrix.domain import limits
 from veltrix.jobs.due_work import DueWork
 from veltrix.jobs.stalls import WorkKind
@@ -19,13 +25,13 @@ from veltrix.records.store import RecordStore
 
 @in_simulated_time
 async def test_failing_record_is_retried_with_backoff_without_blocking_others():
-    async with a_simulated_house() as house:
-        records = RecordStore(house.documents, house.signer, house.entropy, "test", int)
+    async with simulated_platform() as platform:
+        records = RecordStore(platform.documents, platform.signer, platform.entropy, "test", int)
         attempt_times_s, done = [], []
 
         async def step(record):
             if record.id == "bad":
-                attempt_times_s.append(house.clock.monotonic_s())
+                attempt_times_s.append(platform.clock.monotonic_s())
                 raise ValueError("a defect")
             done.append(record.id)
             await records.change(record, 0, due_ms=0)
@@ -33,9 +39,9 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
         await records.add(
             records.new("acme", "bad", 0, 1, due_ms=1), records.new("acme", "good", 0, 1, due_ms=2)
         )
-        work = DueWork(WorkKind.BOOKING, records, step, house.service.base.stores.retries, at_once=1)
-        await house.service.stop()
-        await house.pause()
+        work = DueWork(WorkKind.BOOKING, records, step, platform.service.base.stores.retries, at_once=1)
+        await platform.service.stop()
+        await platform.pause()
         worker = asyncio.create_task(work.run())
         await asyncio.sleep(1)
         assert done == ["good"]
@@ -44,7 +50,7 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
         pauses_s = [later - earlier for earlier, later in pairwise(attempt_times_s)]
         assert pauses_s[0] <= limits.RETRY_MIN_S + limits.JOB_POLL_S
         assert limits.RETRY_MAX_S / 2 <= pauses_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
-        assert house.clock.monotonic_s() - attempt_times_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
+        assert platform.clock.monotonic_s() - attempt_times_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
 
 
 @pytest.mark.parametrize("error", [Unavailable, OutcomeUnknown])
@@ -56,26 +62,34 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
         failed_calls.append(error)
         raise error("503")
 
-    async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(**TERMS)
-        (ada, ada_link), (bob, bob_link) = await bought(house, event), await bought(house, event, "Bob")
-        payment, refunded = (await begun(house, ada_link))["id"], (await begun(house, bob_link))["id"]
+    async with simulated_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(**TERMS)
+        (ada, ada_link), (bob, bob_link) = (
+            await create_held_order(platform, event),
+            await create_held_order(platform, event, "Bob"),
+        )
+        payment, refunded = (
+            (await start_online_payment(platform, ada_link))["id"],
+            (await start_online_payment(platform, bob_link))["id"],
+        )
         provider.pay(refunded)
-        await noticed(house, refunded)
+        await send_payment_webhook(platform, refunded)
         await asyncio.sleep(2 * limits.STALLED_AFTER_S)
-        assert await stalled_kinds(house) == set(), "an open checkout waits on purpose"
+        assert await stalled_kinds(platform) == set(), "an open checkout waits on purpose"
 
         provider._before = refuse
         provider.pay(payment)
-        await noticed(house, payment)
-        assert (await house.organizer.post(f"/v1/registrations/{bob}/cancel")).is_success
-        assert (await house.organizer.post(f"/v1/registrations/{bob}/money-returns", json={})).is_success
+        await send_payment_webhook(platform, payment)
+        assert (await platform.organizer.post(f"/v1/registrations/{bob}/cancel")).is_success
+        assert (await platform.organizer.post(f"/v1/registrations/{bob}/money-returns", json={})).is_success
         await asyncio.sleep(300)
-        assert await stalled_kinds(house) == {WorkKind.PAYMENT, WorkKind.REFUND}
+        assert await stalled_kinds(platform) == {WorkKind.PAYMENT, WorkKind.REFUND}
         assert len(failed_calls) < 2 * 30
 
         del provider._before
         await asyncio.sleep(RESUMES_S)
-        assert (await status(house, ada), provider.page_of(refunded).refunded_minor) == ("confirmed", 2500)
-        assert await stalled_kinds(house) == set()
+        assert (await status(platform, ada), provider.page_of(refunded).refunded_minor) == ("confirmed", 2500)
+        assert await stalled_kinds(platform) == set()

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.outages import in_simulated_time, simulated_platform
 from veltrix.jobs.due_work import DueWork
 from veltrix.jobs.stalls import WorkKind
 from veltrix.records.store import RecordStore
@@ -11,8 +11,8 @@ from veltrix.records.store import RecordStore
 @in_simulated_time
 async def test_slow_step_or_failed_poll_does_not_block_other_records():
     """Record 5 never starts, because the slow records 0 and 4 occupy both slots."""
-    async with a_simulated_house() as house:
-        base, started = house.service.base, []
+    async with simulated_platform() as platform:
+        base, started = platform.service.base, []
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
         for number, seconds in enumerate([600, 1, 1, 1, 600, 1]):
             await records.add(records.new("acme", str(number), seconds, 1, due_ms=1))
@@ -37,8 +37,8 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
 
 @in_simulated_time
 async def test_start_now_respects_the_concurrency_limit_and_leases_started_records():
-    async with a_simulated_house() as house:
-        base = house.service.base
+    async with simulated_platform() as platform:
+        base = platform.service.base
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
         urgent = [records.new("acme", str(number), number, 1) for number in range(3)]
         await records.add(*urgent)

@@ -7,8 +7,8 @@ import asyncio
 import msgspec
 import pytest
 
-from tests.support.house import a_house, until
-from tests.support.outages import a_simulated_house, in_simulated_time, let_pass, stalled_kinds
+from tests.support.outages import advance_hours, in_simulated_time, simulated_platform, stalled_kinds
+from tests.support.platform import running_platform, until
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobKind, JobRunner, JobStatus
 from veltrix.jobs.stalls import WorkKind
@@ -29,14 +29,14 @@ class Progress(msgspec.Struct, omit_defaults=True):
     next: int = 0
 
 
-def kind_with(step):
+def job_kind_with_step(step):
     return JobKind("test", Params, Progress, step)
 
 
-UNREGISTERED = kind_with(None)
+UNREGISTERED = job_kind_with_step(None)
 
 
-async def ended(jobs: JobRunner, job: str):
+async def wait_for_job_end(jobs: JobRunner, job: str):
     async with asyncio.timeout(30):
         while True:
             record = await jobs.records.get("acme", job)
@@ -64,29 +64,29 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
 
         return step
 
-    async with a_house(deciding=False) as house:
+    async with running_platform(deciding=False) as platform:
         first, second = (
             JobRunner(
-                house.service.base.ports.documents,
-                house.service.base.ports.clock,
-                house.service.base.ports.entropy,
-                house.service.base.signer,
-                house.service.base.submitter.gateway,
-                house.service.base.stores.retries,
-                house.service.base.meters,
+                platform.service.base.ports.documents,
+                platform.service.base.ports.clock,
+                platform.service.base.ports.entropy,
+                platform.service.base.signer,
+                platform.service.base.submitter.gateway,
+                platform.service.base.stores.retries,
+                platform.service.base.meters,
             ),
             JobRunner(
-                house.service.base.ports.documents,
-                house.service.base.ports.clock,
-                house.service.base.ports.entropy,
-                house.service.base.signer,
-                house.service.base.submitter.gateway,
-                house.service.base.stores.retries,
-                house.service.base.meters,
+                platform.service.base.ports.documents,
+                platform.service.base.ports.clock,
+                platform.service.base.ports.entropy,
+                platform.service.base.signer,
+                platform.service.base.submitter.gateway,
+                platform.service.base.stores.retries,
+                platform.service.base.meters,
             ),
         )
-        first.register(kind := kind_with(make_step("first", 2)))
-        second.register(kind_with(make_step("second", None)))
+        first.register(kind := job_kind_with_step(make_step("first", 2)))
+        second.register(job_kind_with_step(make_step("second", None)))
         record = await first.start(KEY, kind, Params(), total=5)
         first_task = asyncio.create_task(first.run())
         await hanging.wait()
@@ -94,7 +94,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
         abandoned = await first.records.get("acme", record.id)
         await first.records.change(abandoned, abandoned.value, due_ms=1)  # expire the lease
         second_task = asyncio.create_task(second.run())
-        job = await ended(second, record.id)
+        job = await wait_for_job_end(second, record.id)
         second_task.cancel()
         await first.close()
     assert done == [("first", 0), ("first", 1), ("first", 2), ("second", 2), ("second", 3), ("second", 4)]
@@ -110,30 +110,30 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
         context.count("seen")
         return 0
 
-    async with a_house(deciding=False) as house:
-        jobs = house.service.jobs
-        jobs.register(kind := kind_with(step))
+    async with running_platform(deciding=False) as platform:
+        jobs = platform.service.jobs
+        jobs.register(kind := job_kind_with_step(step))
         path = f"/v1/jobs/{(await jobs.start(KEY, kind, Params(), total=9)).id}"
         await step_started.wait()
-        stopped = (await house.organizer.delete(path)).json()
+        stopped = (await platform.organizer.delete(path)).json()
         assert (stopped["status"], stopped["stopping"]) == ("running", True)
         release_step.set()
-        job = await ended(jobs, path.rpartition("/")[2])
+        job = await wait_for_job_end(jobs, path.rpartition("/")[2])
         assert (job.status, job.done) == (JobStatus.STOPPED, 1)
-        later = await jobs.start(KEY, kind, Params(), due_ms=house.clock.now_ms() + 60_000)
-        assert (await house.organizer.delete(f"/v1/jobs/{later.id}")).json()["status"] == "stopped"
-        other = house.client(await house.new_key("write", organizer="other"))
+        later = await jobs.start(KEY, kind, Params(), due_ms=platform.clock.now_ms() + 60_000)
+        assert (await platform.organizer.delete(f"/v1/jobs/{later.id}")).json()["status"] == "stopped"
+        other = platform.client(await platform.new_key("write", organizer="other"))
         assert (await other.delete(path)).status_code == 404
         assert (await other.get("/v1/jobs")).json()["items"] == []
-        first = (await house.organizer.get("/v1/jobs?limit=1")).json()
+        first = (await platform.organizer.get("/v1/jobs?limit=1")).json()
         second = (
-            await house.organizer.get("/v1/jobs", params={"limit": 1, "cursor": first["next_cursor"]})
+            await platform.organizer.get("/v1/jobs", params={"limit": 1, "cursor": first["next_cursor"]})
         ).json()
-        assert {item["id"] for item in first["items"] + second["items"]} == {job_id(path), later.id}
+        assert {item["id"] for item in first["items"] + second["items"]} == {job_id_from_path(path), later.id}
         assert second["next_cursor"] is None
 
 
-def job_id(path: str) -> str:
+def job_id_from_path(path: str) -> str:
     return path.rpartition("/")[2]
 
 
@@ -145,20 +145,22 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
     async def step(_):
         raise errors.pop(0)
 
-    async with a_house(deciding=False) as house:
-        jobs = house.service.jobs
-        jobs.register(kind := kind_with(step))
+    async with running_platform(deciding=False) as platform:
+        jobs = platform.service.jobs
+        jobs.register(kind := job_kind_with_step(step))
         record = await jobs.start(KEY, kind, Params())
-        await ended(jobs, record.id)
+        await wait_for_job_end(jobs, record.id)
         assert not errors
-        job = (await house.organizer.get(f"/v1/jobs/{record.id}", headers={"accept-language": "de"})).json()
+        job = (
+            await platform.organizer.get(f"/v1/jobs/{record.id}", headers={"accept-language": "de"})
+        ).json()
         assert (job["status"], job["problem"]) == ("failed", "Diese Veranstaltung gibt es nicht")
 
 
 async def test_jobs_wait_while_many_requests_are_open():
     """Requests made by the jobs themselves do not count."""
-    async with a_house(deciding=False) as house:
-        jobs, gateway = house.service.jobs, house.service.base.submitter.gateway
+    async with running_platform(deciding=False) as platform:
+        jobs, gateway = platform.service.jobs, platform.service.base.submitter.gateway
         throttle = jobs.create_throttle()
         jobs.open_requests = gateway.held = 5
         await throttle()
@@ -172,8 +174,8 @@ async def test_jobs_wait_while_many_requests_are_open():
 
 
 async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
-    async with a_house(deciding=False) as house:
-        jobs = house.service.jobs
+    async with running_platform(deciding=False) as platform:
+        jobs = platform.service.jobs
         records = [await jobs.start(KEY, UNREGISTERED, Params(1), once="one") for _ in range(2)]
         assert records[0].id == records[1].id
         with pytest.raises(Problem, match="key_reused"):
@@ -181,17 +183,17 @@ async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
 
 
 async def test_expired_documents_are_deleted():
-    async with a_house(deciding=False) as house:
-        records = house.service.jobs.records
-        job = (await house.service.jobs.start(KEY, UNREGISTERED, Params())).value
+    async with running_platform(deciding=False) as platform:
+        records = platform.service.jobs.records
+        job = (await platform.service.jobs.start(KEY, UNREGISTERED, Params())).value
         old = records.new("acme", "old", job, 1, expires_ms=1)
         await records.add(old)
-        house.service.jobs._last_expiry_s = -1e9
-        house.service.jobs._wake.set()
-        await until(lambda: ("acme", "job", "old") not in house.documents._documents)
+        platform.service.jobs._last_expiry_s = -1e9
+        platform.service.jobs._wake.set()
+        await until(lambda: ("acme", "job", "old") not in platform.documents._documents)
 
 
-async def stored_by_another_release(jobs: JobRunner, **fields) -> str:
+async def store_raw_job(jobs: JobRunner, **fields) -> str:
     """Store a due job with these raw fields, as another release might, and return its id."""
     record = await jobs.start(KEY, UNREGISTERED, Params())
     await jobs.records.change(record, msgspec.structs.replace(record.value, **fields), due_ms=1)
@@ -206,11 +208,11 @@ async def test_failed_job_saves_progress_and_keeps_fields_from_newer_releases(mo
         context.progress.next = 0
         raise Problem("unknown_event")
 
-    async with a_house(deciding=False) as house:
-        jobs, order = house.service.jobs, {"size": 1, "newer": True}
-        job_id = await stored_by_another_release(jobs, order=order, state={"next": 3, "newer": [1]})
-        jobs.register(kind_with(step))
-        job = await ended(jobs, job_id)
+    async with running_platform(deciding=False) as platform:
+        jobs, order = platform.service.jobs, {"size": 1, "newer": True}
+        job_id = await store_raw_job(jobs, order=order, state={"next": 3, "newer": [1]})
+        jobs.register(job_kind_with_step(step))
+        job = await wait_for_job_end(jobs, job_id)
         assert (job.status, job.order, job.state) == (JobStatus.FAILED, order, {"newer": [1]})
 
 
@@ -221,16 +223,16 @@ async def test_a_job_with_unreadable_params_is_stalled_until_it_is_stopped():
     async def step(context):
         steps.append(context)
 
-    async with a_simulated_house() as house:
-        jobs = house.service.jobs
-        job_id = await stored_by_another_release(jobs, order={"size": "large"})
-        jobs.register(kind_with(step))
-        await let_pass(hours=1)
+    async with simulated_platform() as platform:
+        jobs = platform.service.jobs
+        job_id = await store_raw_job(jobs, order={"size": "large"})
+        jobs.register(job_kind_with_step(step))
+        await advance_hours(hours=1)
         job = (await jobs.records.get("acme", job_id)).value
         assert (job.status, job.problem, steps) == (JobStatus.WAITING, "internal", [])
-        assert await stalled_kinds(house) == {WorkKind.JOB}
-        assert (await house.organizer.delete(f"/v1/jobs/{job_id}")).json()["status"] == "stopped"
-        assert await stalled_kinds(house) == set()
+        assert await stalled_kinds(platform) == {WorkKind.JOB}
+        assert (await platform.organizer.delete(f"/v1/jobs/{job_id}")).json()["status"] == "stopped"
+        assert await stalled_kinds(platform) == set()
 
 
 @pytest.mark.parametrize("error", [ValueError("a defect"), Problem("forbidden", params={"scope": "write"})])
@@ -245,13 +247,13 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
         context.count("seen")
         return 0 if context.job.done < 2 else None
 
-    async with a_simulated_house() as house:
-        jobs = house.service.jobs
-        jobs.register(kind := kind_with(step))
+    async with simulated_platform() as platform:
+        jobs = platform.service.jobs
+        jobs.register(kind := job_kind_with_step(step))
         job_id = (await jobs.start(KEY, kind, Params())).id
-        await let_pass(hours=2)
-        (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
-        (stalled,) = (await house.organizer.get("/v1/stalled-work")).json()["items"]
+        await advance_hours(hours=2)
+        (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
+        (stalled,) = (await platform.organizer.get("/v1/stalled-work")).json()["items"]
         assert (job["status"], job["done"]) == ("waiting", 1)
         assert (stalled["id"], stalled["job_kind"], stalled["since"]) == (
             job_id,
@@ -259,12 +261,12 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
             job["stalled_since"],
         )
         assert (await jobs.records.get("acme", job_id)).value.attempts == 0
-        other = house.client(await house.new_key("read", organizer="other"))
+        other = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other.get("/v1/stalled-work")).json()["items"] == []
         errors.clear()
-        await let_pass(hours=0.1, retries=1)
+        await advance_hours(hours=0.1, retries=1)
         assert (await jobs.records.get("acme", job_id)).value.status is JobStatus.DONE
-        assert (await house.organizer.get("/v1/stalled-work")).json()["items"] == []
+        assert (await platform.organizer.get("/v1/stalled-work")).json()["items"] == []
 
 
 @in_simulated_time
@@ -274,9 +276,9 @@ async def test_job_that_keeps_crashing_is_marked_failing_and_retried_after_backo
     async def step(context):
         steps.append(context.job.problem)
 
-    async with a_simulated_house() as house:
-        jobs = house.service.jobs
-        await stored_by_another_release(jobs, status=JobStatus.RUNNING, attempts=limits.JOB_CRASHES_MAX)
-        jobs.register(kind_with(step))
+    async with simulated_platform() as platform:
+        jobs = platform.service.jobs
+        await store_raw_job(jobs, status=JobStatus.RUNNING, attempts=limits.JOB_CRASHES_MAX)
+        jobs.register(job_kind_with_step(step))
         await asyncio.sleep(10)
         assert steps == ["internal"]

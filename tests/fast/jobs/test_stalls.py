@@ -31,7 +31,7 @@ class Store:
     def now_ms(self):
         return self.time_ms
 
-    async def payment(self, due_in_s):
+    async def schedule_payment(self, due_in_s):
         """Store the payment `pay_1`, or change when it is due."""
         due_ms = self.time_ms + due_in_s * 1000
         await self.documents.add([Document("acme", "online_payment", "pay_1", b"", 1, "evt_1")])
@@ -39,7 +39,7 @@ class Store:
         await self.documents.change(replace(document, due_ms=due_ms))
         return document
 
-    async def ages(self):
+    async def stall_ages_s(self):
         return {kind: age_s for kind, age_s in (await self.stalls.oldest_ages_s()).items() if age_s}
 
 
@@ -49,11 +49,11 @@ def store():
 
 
 async def test_work_is_stalled_once_it_is_overdue(store):
-    await store.payment(due_in_s=3600)
+    await store.schedule_payment(due_in_s=3600)
     store.time_ms += 3_599_000
-    assert await store.ages() == {}
+    assert await store.stall_ages_s() == {}
     store.time_ms += 11_000
-    assert await store.ages() == {WorkKind.PAYMENT: 10}
+    assert await store.stall_ages_s() == {WorkKind.PAYMENT: 10}
     assert await store.stalls.of_organizer("acme") == []
     store.time_ms += limits.STALLED_AFTER_S * 1000
     (stall,) = await store.stalls.of_organizer("acme")
@@ -63,41 +63,41 @@ async def test_work_is_stalled_once_it_is_overdue(store):
 
 async def test_stall_age_counts_from_the_first_failure_until_success(store):
     for count in range(1, 21):
-        payment = await store.payment(due_in_s=20)
+        payment = await store.schedule_payment(due_in_s=20)
         assert await store.stalls.record(WorkKind.REFUND, payment, "unavailable") == count
         store.time_ms += 15_000
-    assert await store.ages() == {WorkKind.REFUND: 300}
+    assert await store.stall_ages_s() == {WorkKind.REFUND: 300}
     (stall,) = await store.stalls.of_organizer("acme")
     assert (stall.kind, stall.problem) == (WorkKind.REFUND, "unavailable")
     await store.stalls.clear(payment)
-    assert await store.ages() == {}
+    assert await store.stall_ages_s() == {}
 
 
 async def test_work_that_was_finished_elsewhere_is_not_stalled(store):
     """Uncleared failures are ignored once the record is scheduled for much later or deleted."""
-    await store.stalls.record(WorkKind.PAYMENT, await store.payment(due_in_s=20), "unavailable")
-    await store.payment(due_in_s=24 * 3600)
+    await store.stalls.record(WorkKind.PAYMENT, await store.schedule_payment(due_in_s=20), "unavailable")
+    await store.schedule_payment(due_in_s=24 * 3600)
     store.time_ms += 600_000
-    assert await store.ages() == {}
+    assert await store.stall_ages_s() == {}
     await store.documents.remove("acme", "online_payment", "pay_1")
     assert await store.stalls.of_organizer("acme") == []
 
 
 async def test_recorded_failures_survive_server_downtime(store):
     """On startup, a server deletes expired documents before it retries anything."""
-    await store.stalls.record(WorkKind.REFUND, await store.payment(due_in_s=20), "unavailable")
+    await store.stalls.record(WorkKind.REFUND, await store.schedule_payment(due_in_s=20), "unavailable")
     store.time_ms += 5 * 3_600_000
     await store.documents.expire(store.time_ms, 100)
-    await store.stalls.record(WorkKind.REFUND, await store.payment(due_in_s=20), "unavailable")
-    assert await store.ages() == {WorkKind.REFUND: 5 * 3600}
+    await store.stalls.record(WorkKind.REFUND, await store.schedule_payment(due_in_s=20), "unavailable")
+    assert await store.stall_ages_s() == {WorkKind.REFUND: 5 * 3600}
 
 
 async def test_old_failures_do_not_count_when_finished_work_is_due_again(store):
-    await store.stalls.record(WorkKind.PAYMENT, await store.payment(due_in_s=20), "unavailable")
-    await store.payment(due_in_s=24 * 3600)
-    assert await store.ages() == {}
+    await store.stalls.record(WorkKind.PAYMENT, await store.schedule_payment(due_in_s=20), "unavailable")
+    await store.schedule_payment(due_in_s=24 * 3600)
+    assert await store.stall_ages_s() == {}
     store.time_ms += (24 * 3600 - 10) * 1000
-    assert await store.ages() == {}
+    assert await store.stall_ages_s() == {}
 
 
 async def test_overdue_work_keeps_its_age_when_it_first_fails(store):

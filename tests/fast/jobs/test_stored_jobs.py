@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.commands.submitter import canonical_json
 from veltrix.jobs.runner import Job
 from veltrix.ports.access import ApiKey, Scope
@@ -41,7 +41,7 @@ UPDATE = {
 IMPORT = {"upload": "upl_1", "columns": {"A": "name", "B": "email"}, "category": "", "again": False}
 EMPTY_REPORT = {"report": [], "report_parts": 0, "report_name": "c1"}
 
-STORED = {
+STORED_JOBS = {
     "action": [
         (ACTION, EMPTY_REPORT | {"chosen": "c1", "give_back": 0, "unsent": 0, "record": 0, "plan": []}),
         (
@@ -119,7 +119,7 @@ STORED = {
 }  # fmt: skip
 """The `order` and `state` of jobs as releases store them, by kind."""
 
-OLDER = [
+OLDER_JOBS = [
     ("action", {"action": "cancel", "tag": "", "people": {}}, {"chosen": "c1"}),  # 0.3.0
     ("invoice_books", {"month": "2031-03", "files": True}, {"taxes": [TAX], "file": FILE}),  # 0.4.0
     ("series-date", {"registration": "reg_1", "to": "evt_2"}, {"confirmed": True, "made": "reg_2"}),
@@ -129,32 +129,34 @@ OLDER = [
 """Jobs of releases that lacked some fields."""
 
 
-def stored(struct: msgspec.Struct) -> bytes:
+def stored_json(struct: msgspec.Struct) -> bytes:
     """Return the canonical JSON of a job's params or progress."""
     return canonical_json(msgspec.to_builtins(struct))
 
 
 async def test_every_job_kind_round_trips_the_json_of_released_versions():
     """Empty values must be preserved too, because they affect the hash of the params."""
-    async with a_house(deciding=False) as house:
-        kinds = house.service.jobs.kinds
-        assert kinds.keys() == STORED.keys()
+    async with running_platform(deciding=False) as platform:
+        kinds = platform.service.jobs.kinds
+        assert kinds.keys() == STORED_JOBS.keys()
         for name, kind in kinds.items():
-            for order, state in STORED[name]:
+            for order, state in STORED_JOBS[name]:
                 job = Job(name, order, KEY.id, [], state=state)
-                assert stored(kind.params_of(job)) == canonical_json(order), name
-                assert stored(kind.progress_of(job)) == canonical_json(state), name
-            assert stored(kind.progress_type()) == b"{}", name
-        for name, order, state in OLDER:
+                assert stored_json(kind.params_of(job)) == canonical_json(order), name
+                assert stored_json(kind.progress_of(job)) == canonical_json(state), name
+            assert stored_json(kind.progress_type()) == b"{}", name
+        for name, order, state in OLDER_JOBS:
             job = Job(name, order, KEY.id, [], state=state)
             assert msgspec.to_builtins(kinds[name].params_of(job)).items() >= order.items(), name
-            assert stored(kinds[name].progress_of(job)) == canonical_json(state), name
+            assert stored_json(kinds[name].progress_of(job)) == canonical_json(state), name
 
 
 async def test_params_hash_matches_released_versions():
     """A request retried after an upgrade must find its existing job."""
-    async with a_house(deciding=False) as house:
-        jobs = house.service.jobs
+    async with running_platform(deciding=False) as platform:
+        jobs = platform.service.jobs
         kind = jobs.kinds["import"]
-        record = await jobs.start(KEY, kind, kind.params_type(**IMPORT), due_ms=house.clock.now_ms() + 60_000)
+        record = await jobs.start(
+            KEY, kind, kind.params_type(**IMPORT), due_ms=platform.clock.now_ms() + 60_000
+        )
         assert record.value.asked == "6d1ae7cc2aa40a54d289b6c78d597976"

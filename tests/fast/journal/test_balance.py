@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.house import until
-from tests.support.journal import Observer, Sale, a_journal
+from tests.support.journal import Observer, Sale, create_journal
 from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
+from tests.support.platform import until
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, LeaveOccurrence
@@ -20,7 +20,7 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
 
 
-class WatchedStore(MemoryJournal):
+class FaultyJournalStore(MemoryJournal):
     """A journal store that counts reads and can drop rows or be unavailable."""
 
     reads = 0
@@ -41,16 +41,16 @@ class WatchedStore(MemoryJournal):
 class CheckedSale(Sale):
     def __init__(self, rules=limits.NEWEST_RULES):
         super().__init__(rules)
-        self.store, self.metrics = WatchedStore(), Metrics()
+        self.store, self.metrics = FaultyJournalStore(), Metrics()
         self.balance = BalanceCheck(self.store, self.metrics)
-        self.journal = a_journal(self.ledger, self.store, balance=self.balance)
+        self.journal = create_journal(self.ledger, self.store, balance=self.balance)
 
     def sell(self):
         registration = self.register("std")
         self.pay(registration, 4_000)
         return registration
 
-    async def checks(self):
+    async def run_checks(self):
         """Run pending checks, and return the total numbers of balanced and unbalanced results."""
         await self.journal.catch_up()
         await self.balance.check_next()
@@ -66,15 +66,15 @@ async def test_only_registrations_with_new_rows_are_read(rules):
     first, *_ = [sale.sell() for _ in range(5)]
     await sale.journal.catch_up()
     sale.pay(first, 1_000)
-    assert (await sale.checks(), sale.store.reads) == ([6, 0], 6)
-    assert (await sale.checks(), sale.store.reads) == ([6, 0], 6)
+    assert (await sale.run_checks(), sale.store.reads) == ([6, 0], 6)
+    assert (await sale.run_checks(), sale.store.reads) == ([6, 0], 6)
 
 
 async def test_lost_row_is_detected_and_logged_with_its_registration():
     sale = CheckedSale()
     sale.store.loses_rows, registration = True, sale.sell()
     with captured() as lines:
-        assert await sale.checks() == [0, 1]
+        assert await sale.run_checks() == [0, 1]
     assert [(line["message"], line["registration"]) for line in lines] == [
         ("journal_unbalanced", registration)
     ]
@@ -85,7 +85,7 @@ async def test_missing_entry_is_detected_when_the_next_row_is_checked():
     registration = sale.sell()
     sale.ledger.all[-1].fact.entries = ()
     sale.pay(registration, 1_000)
-    assert await sale.checks() == [0, 1]
+    assert await sale.run_checks() == [0, 1]
 
 
 async def test_money_in_transit_is_balanced():
@@ -93,7 +93,7 @@ async def test_money_in_transit_is_balanced():
     sale = CheckedSale()
     old, new = sale.sell(), sale.register("std")
     sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
-    assert await sale.checks() == [2, 0]
+    assert await sale.run_checks() == [2, 0]
 
 
 async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_reset():
@@ -101,21 +101,21 @@ async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_rese
     sale.sell()
     sale.store.is_down = True
     with pytest.raises(Unavailable):
-        await sale.checks()
+        await sale.run_checks()
     sale.store.is_down = False
-    assert await sale.checks() == [1, 0]
+    assert await sale.run_checks() == [1, 0]
     sale.sell()
     await sale.journal.catch_up()
     assert await sale.store.reset(0, (await sale.store.cursors())[0])
     await sale.balance.check_next()
-    assert await sale.checks() == [3, 0]
+    assert await sale.run_checks() == [3, 0]
 
 
 async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
     sale, clock, observer = Sale(), ManualClock(), Observer()
     sale.register("std")
-    journal, attempts = a_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock), []
+    journal, attempts = create_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock), []
 
     async def count_attempt():
         attempts.append(clock.ms)

@@ -18,7 +18,7 @@ from veltrix.encoding.wire import decode_fact
 DAY_S = 86_400
 
 
-def money(rows):
+def money_movements(rows):
     """Return the kind, amount and day of each entry that is not an allocation."""
     entries = [row for row in rows if isinstance(row, Entry) and row.kind is not EntryKind.ALLOCATION]
     return [(entry.kind, entry.amount_minor, entry.day) for entry in entries]
@@ -48,7 +48,10 @@ async def test_each_instalment_has_its_own_day():
     sale.pay(registration, 3_000, "RF1", day="2027-01-02")
     sale.partition.later(20 * DAY_S + 15.5 * 3_600)  # 23:30 in UTC
     sale.pay(registration, 7_000, "RF1")
-    assert money(await sale.rows()) == [("payment", 3_000, "2027-01-02"), ("payment", 7_000, "2027-02-05")]
+    assert money_movements(await sale.rows()) == [
+        ("payment", 3_000, "2027-01-02"),
+        ("payment", 7_000, "2027-02-05"),
+    ]
 
 
 async def test_ticket_keeps_the_vat_rate_at_which_it_was_sold():
@@ -70,7 +73,7 @@ async def test_negative_payment_converts_to_a_refund(rules):
     registration = sale.register("std")
     sale.pay(registration, 12_000)
     sale.pay(registration, -2_000)
-    assert money(await sale.rows())[-1][:2] == ("refund", 2_000)
+    assert money_movements(await sale.rows())[-1][:2] == ("refund", 2_000)
 
 
 async def test_mistaken_payment_converts_to_a_reversal():
@@ -78,7 +81,7 @@ async def test_mistaken_payment_converts_to_a_reversal():
     registration = sale.register("std")
     sale.pay(registration, 10_000)
     sale.pay(registration, -10_000, mistaken=True)
-    assert [kind for kind, _, _ in money(await sale.rows())] == ["payment", "reversal"]
+    assert [kind for kind, _, _ in money_movements(await sale.rows())] == ["payment", "reversal"]
 
 
 async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
@@ -88,7 +91,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
     rows_before = len(await sale.rows())
     sale.ask(ask.Transfer(registration, "friend", sealed("cmd_1"), seat=2))
     rows = (await sale.rows())[rows_before:]
-    assert money(rows) == [("move", 10_000, "2027-01-15")] * 2
+    assert money_movements(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
         (Pot.PRICE, Pot.TRANSIT),
         (Pot.TRANSIT, Pot.PRICE),

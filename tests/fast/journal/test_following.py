@@ -7,17 +7,17 @@ import asyncio
 import pytest
 
 from tests.support.domain.partition import ORGANIZER
-from tests.support.house import until
-from tests.support.journal import Observer, Sale, a_journal, all_rows
+from tests.support.journal import Observer, Sale, all_rows, create_journal
 from tests.support.money_stories.in_process import VirtualClock
 from tests.support.outages import in_simulated_time
+from tests.support.platform import until
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.money.orders import order_of
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
-class ShakyJournal(MemoryJournal):
+class FlakyJournalStore(MemoryJournal):
     """A journal store that yields before each write and counts writes.
 
     If `fails` is set, two of every three writes raise an error.
@@ -55,44 +55,44 @@ def sell(sale, count):
     return sale
 
 
-def hear(journal, facts):
+def deliver_facts(journal, facts):
     for fact in facts:
         journal.apply_fact(fact)
 
 
-async def rebuilt(sale):
-    return await all_rows(a_journal(sale.ledger, MemoryJournal()))
+async def rebuild_rows(sale):
+    return await all_rows(create_journal(sale.ledger, MemoryJournal()))
 
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rules):
-    sale, store, kills = sell(Sale(rules), 5), ShakyJournal(fails=True), 0
+    sale, store, kills = sell(Sale(rules), 5), FlakyJournalStore(fails=True), 0
     while True:
         try:
-            rows = await all_rows(a_journal(sale.ledger, store))
+            rows = await all_rows(create_journal(sale.ledger, store))
             break
         except (Unavailable, OutcomeUnknown):
             kills += 1
     assert kills > 3
-    assert (len(rows), rows) == (15, await rebuilt(sale))
+    assert (len(rows), rows) == (15, await rebuild_rows(sale))
 
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_concurrent_processes_each_see_every_row_once(rules):
-    sale, store = sell(Sale(rules), 5), ShakyJournal()
-    results = await asyncio.gather(*(all_rows(a_journal(sale.ledger, store)) for _ in range(3)))
-    assert results == [await rebuilt(sale)] * 3
+    sale, store = sell(Sale(rules), 5), FlakyJournalStore()
+    results = await asyncio.gather(*(all_rows(create_journal(sale.ledger, store)) for _ in range(3)))
+    assert results == [await rebuild_rows(sale)] * 3
 
 
 async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
-    sale, store = sell(Sale(), 2), ShakyJournal()
-    journal = a_journal(sale.ledger, store)
-    hear(journal, sale.ledger.all)
+    sale, store = sell(Sale(), 2), FlakyJournalStore()
+    journal = create_journal(sale.ledger, store)
+    deliver_facts(journal, sale.ledger.all)
     assert len(await all_rows(journal)) == 6
     writes, delivered = store.writes, len(sale.ledger.all)
     for _ in range(20):
         sale.partition.registered(sale.event, "free")
-    hear(journal, sale.ledger.all[delivered:])
+    deliver_facts(journal, sale.ledger.all[delivered:])
     assert await journal.catch_up() == {0: delivered + 20}
     assert (sale.ledger.reads, store.writes) == (0, writes)
 
@@ -102,25 +102,25 @@ async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
 async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_HEARD_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
-    journal, delivered = a_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
+    journal, delivered = create_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
     del delivered[lost]
-    hear(journal, delivered)
-    assert await all_rows(journal) == await rebuilt(sale)
+    deliver_facts(journal, delivered)
+    assert await all_rows(journal) == await rebuild_rows(sale)
 
 
 @pytest.mark.parametrize("sold_since", [0, 6])
 async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     store, restored = MemoryJournal(), sell(Sale(), 1)
-    await all_rows(a_journal(sell(sell(Sale(), 1), 2).ledger, store))
+    await all_rows(create_journal(sell(sell(Sale(), 1), 2).ledger, store))
     restored.partition.later(60)
     sell(restored, sold_since)
-    assert await all_rows(a_journal(restored.ledger, store)) == await rebuilt(restored)
+    assert await all_rows(create_journal(restored.ledger, store)) == await rebuild_rows(restored)
 
 
 async def test_observer_is_notified_of_charges_before_they_are_stored():
     """A failed notification is retried. Payments cause no notification."""
     sale, store, observer = Sale(), MemoryJournal(), Observer()
-    journal, registration = a_journal(sale.ledger, store, observer=observer), sale.register("std")
+    journal, registration = create_journal(sale.ledger, store, observer=observer), sale.register("std")
     observer.error = Unavailable("away")
     with pytest.raises(Unavailable):
         await journal.catch_up()
@@ -133,16 +133,16 @@ async def test_observer_is_notified_of_charges_before_they_are_stored():
 
 
 async def test_background_task_stores_old_and_new_facts_with_retries_and_throttling():
-    sale, store, observer, throttle_calls = sell(Sale(), 2), ShakyJournal(fails=True), Observer(), []
+    sale, store, observer, throttle_calls = sell(Sale(), 2), FlakyJournalStore(fails=True), Observer(), []
 
     async def throttle():
         throttle_calls.append(None)
 
-    journal = a_journal(sale.ledger, store, observer=observer)
+    journal = create_journal(sale.ledger, store, observer=observer)
     task = asyncio.create_task(journal.run(lambda: throttle))
     try:
         await until(lambda: len(set(observer.orders)) == 2)
-        hear(journal, sell(sale, 1).ledger.all[-3:])
+        deliver_facts(journal, sell(sale, 1).ledger.all[-3:])
         async with asyncio.timeout(30):
             while len(await journal.rows(ORGANIZER)) < 9:  # noqa: ASYNC110 - the store signals nothing
                 await asyncio.sleep(0.001)
@@ -153,10 +153,10 @@ async def test_background_task_stores_old_and_new_facts_with_retries_and_throttl
 
 @in_simulated_time
 async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
-    sale, store, clock = Sale(), ShakyJournal(), VirtualClock(asyncio.get_running_loop())
+    sale, store, clock = Sale(), FlakyJournalStore(), VirtualClock(asyncio.get_running_loop())
     observers = [Observer() for _ in range(3)]
     journals = {
-        observer: a_journal(sale.ledger, store, observer=observer, clock=clock) for observer in observers
+        observer: create_journal(sale.ledger, store, observer=observer, clock=clock) for observer in observers
     }
 
     async def throttle():
@@ -168,9 +168,9 @@ async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
         for _ in range(count):
             facts = sell(sale, 1).ledger.all[-3:]
             for journal in journals.values():
-                hear(journal, facts)
+                deliver_facts(journal, facts)
             for journal in journals.values():
-                assert await all_rows(journal) == await rebuilt(sale)
+                assert await all_rows(journal) == await rebuild_rows(sale)
         return [observer for observer in observers if observer.orders]
 
     tasks = {

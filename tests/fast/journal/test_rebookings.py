@@ -4,10 +4,10 @@ payment, under all rules versions.
 
 import pytest
 
-from tests.support.house import a_house, person
-from tests.support.journal import house_problems
+from tests.support.journal import platform_journal_problems
 from tests.support.payments.transfers import TERMS
-from tests.support.series.date_changes import a_course, registration, take
+from tests.support.platform import person, running_platform
+from tests.support.series.date_changes import create_rebookable_series, registration, submit_date_change
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
@@ -16,21 +16,21 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
 
 
-async def rebooked(house, *amounts_minor):
+async def pay_and_rebook(platform, *amounts_minor):
     """Pay these amounts for one occurrence, and rebook to another. Returns the new registration."""
-    _, events = await a_course(house, categories=PRICED, **TERMS)
-    created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+    _, events = await create_rebookable_series(platform, categories=PRICED, **TERMS)
+    created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
     for amount_minor in amounts_minor:
         path = f"/v1/registrations/{created['registration']['id']}/payments"
-        assert (await house.organizer.post(path, json={"amount_minor": amount_minor})).status_code == 200
-    response = await take(house, created["link"], events[1])
+        assert (await platform.organizer.post(path, json={"amount_minor": amount_minor})).status_code == 200
+    response = await submit_date_change(platform, created["link"], events[1])
     assert response.status_code == 303, response.text
-    return await registration(house, response.headers["location"].split("/r/")[1].partition("?")[0])
+    return await registration(platform, response.headers["location"].split("/r/")[1].partition("?")[0])
 
 
-async def sums_by_kind(house):
+async def sums_by_kind(platform):
     sums = {}
-    for row in (await house.organizer.get("/v1/journal")).json()["items"]:
+    for row in (await platform.organizer.get("/v1/journal")).json()["items"]:
         if row["entry"] and row["entry"]["kind"] != "allocation":
             sums[row["entry"]["kind"]] = sums.get(row["entry"]["kind"], 0) + row["amount_minor"]
     return sums
@@ -44,24 +44,26 @@ async def test_rebooking_is_recorded_as_moves_without_a_second_payment(
     rules, job, amounts_minor, monkeypatch
 ):
     """A rebooking job of the old kind may still run after the rules upgrade."""
-    async with a_house(partitions=3, rules_version=rules) as house:
+    async with running_platform(partitions=3, rules_version=rules) as platform:
         if job == "old":
-            monkeypatch.setattr(house.service.features.series.rebooking, "_gateway", WithoutJournal())
-        await rebooked(house, *amounts_minor)
-        assert await sums_by_kind(house) == {"payment": sum(amounts_minor), "move": 2 * sum(amounts_minor)}
-        assert await house_problems(house) == []
+            monkeypatch.setattr(
+                platform.service.features.series.rebooking, "_gateway", GatewayWithoutJournal()
+            )
+        await pay_and_rebook(platform, *amounts_minor)
+        assert await sums_by_kind(platform) == {"payment": sum(amounts_minor), "move": 2 * sum(amounts_minor)}
+        assert await platform_journal_problems(platform) == []
 
 
-class WithoutJournal:
+class GatewayWithoutJournal:
     async def has_journal(self, partition):
         return False
 
 
 async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
     """The share has the same `moved` flag as rebooked money, and here it pays for a rebooked registration."""
-    async with a_house(rules_version=10) as house:
-        new = await house.ledger.registration((await rebooked(house, 1000))["id"])
-        base = house.service.base
+    async with running_platform(rules_version=10) as platform:
+        new = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
+        base = platform.service.base
         shared = RecordPayment(new.id, new.person, 1000, "", MoneySource.BY_HAND, moved=True)
         assert await base.system_commands.submit_one(await base.event_cache.latest(new.event), shared)
-        assert await sums_by_kind(house) == {"payment": 2000, "move": 2000}
+        assert await sums_by_kind(platform) == {"payment": 2000, "move": 2000}

@@ -4,7 +4,7 @@ import re
 
 from jinja2 import ChoiceLoader, DictLoader
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.kit.page_files import PageFiles
 
 EVERY_MACRO = """
@@ -44,7 +44,7 @@ def test_field_references_its_hint_and_error_and_keeps_its_value():
 
 
 async def test_dialog_request_gets_204_with_location_instead_of_a_redirect():
-    async with a_console() as (house, _, _browser):
+    async with running_console() as (platform, _, _browser):
         for headers, status in (({}, 303), ({"veltrix-dialog": "1"}, 204)):
-            response = await house.client(**headers).get("/console/team/new")
+            response = await platform.client(**headers).get("/console/team/new")
             assert (response.status_code, response.headers["location"]) == (status, "/console/sign-in")

@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
+from tests.support.messaging.bounces import NOTICE, arf, dsn, recipient_status
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.mail.bounces import may_be_report
@@ -35,39 +35,49 @@ TOKEN = SIGNER.bounce(NOTICE)
 @pytest.mark.parametrize(
     ("group", "bounce_kind", "status"),
     [
-        (failed("5.1.1"), Said.HARD, "5.1.1"),
-        (failed("5.1.10"), Said.HARD, "5.1.10"),
-        (failed("5.1.2 (bad destination system)"), Said.HARD, "5.1.2"),
-        (failed("5.2.1"), Said.HARD, "5.2.1"),
-        (failed("5.4.4"), Said.HARD, "5.4.4"),
-        (failed("5.0.0", diagnostic="smtp; 550 5.1.1 no"), Said.HARD, "5.1.1"),
-        (failed("5.0.0", diagnostic="smtp; 550-No such user here"), Said.HARD, "5.0.0"),
-        (failed("5.0.0", diagnostic="smtp; 550 go away"), Said.SOFT, "5.0.0"),
+        (recipient_status("5.1.1"), Said.HARD, "5.1.1"),
+        (recipient_status("5.1.10"), Said.HARD, "5.1.10"),
+        (recipient_status("5.1.2 (bad destination system)"), Said.HARD, "5.1.2"),
+        (recipient_status("5.2.1"), Said.HARD, "5.2.1"),
+        (recipient_status("5.4.4"), Said.HARD, "5.4.4"),
+        (recipient_status("5.0.0", diagnostic="smtp; 550 5.1.1 no"), Said.HARD, "5.1.1"),
+        (recipient_status("5.0.0", diagnostic="smtp; 550-No such user here"), Said.HARD, "5.0.0"),
+        (recipient_status("5.0.0", diagnostic="smtp; 550 go away"), Said.SOFT, "5.0.0"),
         (
-            failed("5.5.0", diagnostic="smtp; 550 5.5.0 Requested action not taken: mailbox unavailable"),
+            recipient_status(
+                "5.5.0", diagnostic="smtp; 550 5.5.0 Requested action not taken: mailbox unavailable"
+            ),
             Said.HARD,
             "5.5.0",
         ),
-        (failed("5.5.0", diagnostic="smtp; 503 5.5.0 bad sequence"), Said.SOFT, "5.5.0"),
-        (failed("5.0.0", diagnostic="smtp; 550 mailbox unavailable: blocked"), Said.SOFT, "5.0.0"),
-        (failed("5.1.0", diagnostic="smtp; 554 5.1.0 Sender denied"), Said.SOFT, "5.1.0"),
-        (failed("5.1.0", diagnostic="smtp; 550 5.1.0 Unknown user"), Said.HARD, "5.1.0"),
-        (failed("5.1.1", diagnostic="smtp; 550 5.7.1 Your server is on a list"), Said.SOFT, "5.1.1"),
-        (failed("5.1.1", diagnostic="smtp; 550 mailbox is full"), Said.SOFT, "5.1.1"),
-        (failed("5.2.1", diagnostic="smtp; 550 5.2.1 receiving mail at a high rate"), Said.SOFT, "5.2.1"),
-        (failed("5.0.0", diagnostic="smtp; 550 : User unknown"), Said.SOFT, "5.0.0"),
+        (recipient_status("5.5.0", diagnostic="smtp; 503 5.5.0 bad sequence"), Said.SOFT, "5.5.0"),
+        (recipient_status("5.0.0", diagnostic="smtp; 550 mailbox unavailable: blocked"), Said.SOFT, "5.0.0"),
+        (recipient_status("5.1.0", diagnostic="smtp; 554 5.1.0 Sender denied"), Said.SOFT, "5.1.0"),
+        (recipient_status("5.1.0", diagnostic="smtp; 550 5.1.0 Unknown user"), Said.HARD, "5.1.0"),
         (
-            failed("5.1.1", diagnostic="smtp; 550 <spam@example.org> is unknown at 10.5.7.1"),
+            recipient_status("5.1.1", diagnostic="smtp; 550 5.7.1 Your server is on a list"),
+            Said.SOFT,
+            "5.1.1",
+        ),
+        (recipient_status("5.1.1", diagnostic="smtp; 550 mailbox is full"), Said.SOFT, "5.1.1"),
+        (
+            recipient_status("5.2.1", diagnostic="smtp; 550 5.2.1 receiving mail at a high rate"),
+            Said.SOFT,
+            "5.2.1",
+        ),
+        (recipient_status("5.0.0", diagnostic="smtp; 550 : User unknown"), Said.SOFT, "5.0.0"),
+        (
+            recipient_status("5.1.1", diagnostic="smtp; 550 <spam@example.org> is unknown at 10.5.7.1"),
             Said.HARD,
             "5.1.1",
         ),
-        (failed("5.1.8"), Said.SOFT, "5.1.8"),
-        (failed("5.2.2", diagnostic="smtp; 552 mailbox full"), Said.SOFT, "5.2.2"),
-        (failed("5.7.1"), Said.SOFT, "5.7.1"),
-        (failed("4.4.1"), Said.SOFT, "4.4.1"),
-        (failed("4.4.1", "delayed"), Said.SOFT, "4.4.1"),
-        (failed("2.1.5", "delivered"), Said.DELIVERED, "2.1.5"),
-        (failed("2.0.0", "relayed (to mx)"), Said.DELIVERED, "2.0.0"),
+        (recipient_status("5.1.8"), Said.SOFT, "5.1.8"),
+        (recipient_status("5.2.2", diagnostic="smtp; 552 mailbox full"), Said.SOFT, "5.2.2"),
+        (recipient_status("5.7.1"), Said.SOFT, "5.7.1"),
+        (recipient_status("4.4.1"), Said.SOFT, "4.4.1"),
+        (recipient_status("4.4.1", "delayed"), Said.SOFT, "4.4.1"),
+        (recipient_status("2.1.5", "delivered"), Said.DELIVERED, "2.1.5"),
+        (recipient_status("2.0.0", "relayed (to mx)"), Said.DELIVERED, "2.0.0"),
     ],
 )
 def test_delivery_status_is_classified_as_hard_soft_or_delivered(group, bounce_kind, status):
@@ -79,14 +89,17 @@ def test_delivery_status_is_classified_as_hard_soft_or_delivered(group, bounce_k
 
 def test_bounce_is_hard_only_if_it_is_hard_for_every_recipient():
     """An address that forwards to several mailboxes still works if only one of them is gone."""
-    assert parse_bounce_report(dsn(failed("5.1.1"), failed("5.1.2"))).said is Said.HARD
-    assert parse_bounce_report(dsn(failed("5.1.1"), failed("4.2.2"))).said is Said.SOFT
-    assert parse_bounce_report(dsn(failed("5.1.1"), failed("2.0.0", "delivered"))).said is Said.DELIVERED
+    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("5.1.2"))).said is Said.HARD
+    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("4.2.2"))).said is Said.SOFT
+    assert (
+        parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("2.0.0", "delivered"))).said
+        is Said.DELIVERED
+    )
 
 
 @pytest.mark.parametrize("address", [f"bounces+{TOKEN}@t.example", f"Bounces+{TOKEN.upper()}@t.example"])
 def test_token_in_the_envelope_sender_identifies_the_notice_case_insensitively(address):
-    report = parse_bounce_report(dsn(failed(), to=address, back=False))
+    report = parse_bounce_report(dsn(recipient_status(), to=address, back=False))
     assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), (), True)
     assert SIGNER.read_bounce(report.tokens[0]) == NOTICE
 
@@ -95,11 +108,13 @@ def test_token_in_the_envelope_sender_identifies_the_notice_case_insensitively(a
 @pytest.mark.parametrize("whole", [True, False])
 @pytest.mark.parametrize("mbox_line", [b"", b"From MAILER-DAEMON Mon Jan  1 00:00:00 2027\n"])
 def test_report_is_parsed_with_either_line_ending_and_an_optional_mbox_line(policy, whole, mbox_line):
-    assert parse_bounce_report(mbox_line + dsn(failed(), whole=whole, policy=policy)).notices == (NOTICE,)
+    assert parse_bounce_report(mbox_line + dsn(recipient_status(), whole=whole, policy=policy)).notices == (
+        NOTICE,
+    )
 
 
 def test_base64_encoded_delivery_status_is_decoded():
-    raw = dsn(failed())
+    raw = dsn(recipient_status())
     fields = b"Reporting-MTA: dns; mx\r\n\r\nAction: failed\r\nStatus: 5.1.1\r\n"
     head, _, rest = raw.partition(b"Content-Type: message/delivery-status\r\n")
     _, _, tail = rest.partition(b"\r\n--")
@@ -128,7 +143,7 @@ def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
         (b"", ReportFault.EMPTY),
         (b"\r\n\r\n", ReportFault.EMPTY),
         (
-            dsn(failed()).replace(b"Hello", b"Hello\r\n" * (limits.REPORT_MAX_BYTES // 6)),
+            dsn(recipient_status()).replace(b"Hello", b"Hello\r\n" * (limits.REPORT_MAX_BYTES // 6)),
             ReportFault.TOO_LARGE,
         ),
         (b"a" * (limits.REPORT_HEADERS_MAX_BYTES + 10), ReportFault.TOO_LARGE),
@@ -139,8 +154,8 @@ def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
             b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n",
             ReportFault.NO_STATUS,
         ),
-        (dsn(*[failed()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
-        (dsn(failed(), back=False), ReportFault.NO_NOTICE),
+        (dsn(*[recipient_status()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
+        (dsn(recipient_status(), back=False), ReportFault.NO_NOTICE),
     ],
 )
 def test_unusable_report_is_rejected_with_its_reason(raw, fault):
@@ -157,7 +172,7 @@ def test_arbitrary_bytes_raise_unusable_report(raw):
 
 @given(data=st.data())
 def test_corrupted_report_is_parsed_or_rejected_cleanly(data):
-    valid_reports = [dsn(failed()), arf(), dsn(failed(), to=f"b+{TOKEN}@t.example")]
+    valid_reports = [dsn(recipient_status()), arf(), dsn(recipient_status(), to=f"b+{TOKEN}@t.example")]
     raw = bytearray(data.draw(st.sampled_from(valid_reports)))
     for _ in range(data.draw(st.integers(1, 4))):
         start = data.draw(st.integers(0, len(raw)))
@@ -185,7 +200,9 @@ HOSTILE = {
     "a quote that never ends": b'Content-Type: multipart/report; x="' + b";" * 60_000 + b"\n\n",
     "many headers": b"".join(b"a%d: b\n" % number for number in range(6_000)),
     "many continued lines": b"Content-Type: multipart/report;\n" + b" x\n" * 20_000,
-    "many groups": dsn(failed()).replace(b"Action: failed", b"\n\n".join([b"a: b"] * 200_000))[:900_000],
+    "many groups": dsn(recipient_status()).replace(b"Action: failed", b"\n\n".join([b"a: b"] * 200_000))[
+        :900_000
+    ],
     "encoded words": b"To: " + b"=?utf-8?b?" * 6_000 + b"\nContent-Type: multipart/report; boundary=b\n\n",
     "only line ends": b"\n" * 1_000_000,
     "only carriage returns": b"\r" * 1_000_000,
@@ -209,7 +226,7 @@ def test_hostile_report_is_rejected_within_a_second(name):
     notice=st.from_regex(r"ntc_[0-9a-f]{32}", fullmatch=True),
 )
 def test_report_is_parsed_whatever_its_diagnostic_text(status, text, notice):
-    raw = dsn(failed(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
+    raw = dsn(recipient_status(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
     report = parse_bounce_report(raw)
     assert report.notices == (notice,)
     if status in ("5.1.1", "5.1.2", "5.1.10") and not re.search(r"(?i)[a-z]{3}|\d\.\d", text):
@@ -220,7 +237,7 @@ def test_report_is_parsed_whatever_its_diagnostic_text(status, text, notice):
 
 def test_report_attached_to_an_ordinary_mail_is_rejected():
     wrapped = MIMEMultipart("mixed")
-    wrapped.attach(MIMEMessage(email.message_from_bytes(dsn(failed()))))
+    wrapped.attach(MIMEMessage(email.message_from_bytes(dsn(recipient_status()))))
     with pytest.raises(UnusableReport) as caught:
         parse_bounce_report(wrapped.as_bytes())
     assert caught.value.fault is ReportFault.NO_REPORT

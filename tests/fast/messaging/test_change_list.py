@@ -10,8 +10,8 @@ import pytest
 
 from tests.support.api.changes import ROOMY, ChangeReader, assert_complete, dispute, sell_while_reading
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, lines, person
 from tests.support.invoices.business import COMPANY, SELLER
+from tests.support.platform import lines, person, running_platform
 from veltrix.domain.limits import DAY_MS
 from veltrix.encoding.wire import rfc3339
 from veltrix.ports.access import Scope
@@ -20,101 +20,101 @@ from veltrix.web.authentication import new_api_key
 
 
 async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
-    async with a_house(partitions=3) as house:
-        reader, events = ChangeReader(), [await house.open_event(**ROOMY) for _ in range(5)]
-        await sell_while_reading(house, reader, events, range(15))
-        await house.pause()
-        await asyncio.gather(sell_while_reading(house, reader, events, range(15, 30)), house.decide())
-        await assert_complete(house, reader, 30)
+    async with running_platform(partitions=3) as platform:
+        reader, events = ChangeReader(), [await platform.open_event(**ROOMY) for _ in range(5)]
+        await sell_while_reading(platform, reader, events, range(15))
+        await platform.pause()
+        await asyncio.gather(sell_while_reading(platform, reader, events, range(15, 30)), platform.decide())
+        await assert_complete(platform, reader, 30)
 
 
 async def test_a_late_change_with_an_early_time_is_not_skipped():
     """An order waits in the log while the reader passes a later dispute."""
-    async with a_house() as house:
-        reader, event = ChangeReader(), await house.open_event()
-        await house.pause()
-        queued = await house.register(event, prefer="respond-async")
+    async with running_platform() as platform:
+        reader, event = ChangeReader(), await platform.open_event()
+        await platform.pause()
+        queued = await platform.register(event, prefer="respond-async")
         await asyncio.sleep(1)
-        await dispute(house, event, "pay_0")
-        await reader.catch_up(house.organizer)
-        await house.decide()
-        await house.public.get(queued.headers["location"])
-        await assert_complete(house, reader, 1)
+        await dispute(platform, event, "pay_0")
+        await reader.catch_up(platform.organizer)
+        await platform.decide()
+        await platform.public.get(queued.headers["location"])
+        await assert_complete(platform, reader, 1)
         assert reader.changes[-1]["time"] < reader.changes[-2]["time"]
 
 
 async def test_the_changes_since_yesterday_include_invoices_refunds_and_disputes():
-    async with a_house(partitions=2) as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        event = await house.open_event(payment={"at_door": True})
-        path = f"/v1/registrations/{(await house.register(event)).json()['registration']['id']}"
-        await dispute(house, event, "pay_old")
+    async with running_platform(partitions=2) as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        event = await platform.open_event(payment={"at_door": True})
+        path = f"/v1/registrations/{(await platform.register(event)).json()['registration']['id']}"
+        await dispute(platform, event, "pay_old")
         wall_clock.advance(DAY_MS)
         since = rfc3339(wall_clock.now_ms())
-        await house.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})
-        paid = await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
-        await house.organizer.post(f"{path}/refunds", json={"payment": paid.json()["payment"]})
-        await dispute(house, event, "pay_new")
-        recent = await ChangeReader(limit=1).catch_up(house.organizer, since=since)
-        everything = await ChangeReader(limit=500).catch_up(house.organizer)
+        await platform.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})
+        paid = await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
+        await platform.organizer.post(f"{path}/refunds", json={"payment": paid.json()["payment"]})
+        await dispute(platform, event, "pay_new")
+        recent = await ChangeReader(limit=1).catch_up(platform.organizer, since=since)
+        everything = await ChangeReader(limit=500).catch_up(platform.organizer)
         assert recent == [change for change in everything if change["time"] >= since] != everything
         kinds = ("invoice.issued", "refund.sent", "dispute.opened")
         assert {change["type"] for change in recent} >= {f"veltrix.{kind}.v1" for kind in kinds}
 
 
 async def test_expanded_registrations_equal_the_export():
-    async with a_house() as house:
-        event = await house.open_event(payment={"at_door": True})
-        links = [(await house.register(event, person(f"P{number}"))).json()["link"] for number in range(5)]
-        await house.public.post(f"/v1/registrations/{links[0]}/cancel")
-        page = await house.organizer.get("/v1/changes?expand=registrations&consistency=strong")
-        export = await house.organizer.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True})
+        links = [(await platform.register(event, person(f"P{number}"))).json()["link"] for number in range(5)]
+        await platform.public.post(f"/v1/registrations/{links[0]}/cancel")
+        page = await platform.organizer.get("/v1/changes?expand=registrations&consistency=strong")
+        export = await platform.organizer.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
         assert page.json()["registrations"] == lines(export.text)
 
 
 async def test_a_key_sees_only_the_changes_of_its_events():
-    async with a_house() as house:
-        reader, events = ChangeReader(), [await house.open_event() for _ in range(2)]
-        await sell_while_reading(house, reader, events, range(2))
-        key, text = new_api_key("acme", [Scope.READ], house.entropy, house.clock)
-        await house.access.add(replace(key, events=frozenset(events[:1])))
-        visible = await ChangeReader().catch_up(house.client(text))
+    async with running_platform() as platform:
+        reader, events = ChangeReader(), [await platform.open_event() for _ in range(2)]
+        await sell_while_reading(platform, reader, events, range(2))
+        key, text = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
+        await platform.access.add(replace(key, events=frozenset(events[:1])))
+        visible = await ChangeReader().catch_up(platform.client(text))
         assert [change["data"]["event"] for change in visible] == events[:1] * 4
-        stranger = house.client(await house.new_key("read", organizer="other"))
+        stranger = platform.client(await platform.new_key("read", organizer="other"))
         assert await ChangeReader().catch_up(stranger) == []
         assert (await stranger.get("/v1/changes", params={"cursor": reader.cursor})).status_code == 400
 
 
 async def test_a_cursor_from_before_a_restore_is_refused():
     """After a restore, the cursor's positions may refer to different changes."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         reader = ChangeReader()
-        await reader.catch_up(house.organizer)
-        await house.service.base.stores.restores.save(Restore(1, 2))
-        response = await house.organizer.get("/v1/changes", params={"cursor": reader.cursor})
+        await reader.catch_up(platform.organizer)
+        await platform.service.base.stores.restores.save(Restore(1, 2))
+        response = await platform.organizer.get("/v1/changes", params={"cursor": reader.cursor})
         assert response.json()["type"].endswith(":bad_cursor")
 
 
 async def test_facts_read_per_page_do_not_grow_with_the_number_of_orders(monkeypatch):
     """The SQLite and PostgreSQL tests cover the cost of each read."""
-    async with a_house() as house:
-        event, facts_of, counts = await house.open_event(**ROOMY), house.ledger.facts_of, []
+    async with running_platform() as platform:
+        event, facts_of, counts = await platform.open_event(**ROOMY), platform.ledger.facts_of, []
 
         async def counting_facts_of(*arguments):
             facts = await facts_of(*arguments)
             counts[-1] += len(facts)
             return facts
 
-        monkeypatch.setattr(house.ledger, "facts_of", counting_facts_of)
+        monkeypatch.setattr(platform.ledger, "facts_of", counting_facts_of)
         for orders in (10, 90):
-            await asyncio.gather(*(house.register(event) for _ in range(orders)))
+            await asyncio.gather(*(platform.register(event) for _ in range(orders)))
             counts.append(0)
-            assert await ChangeReader(limit=5).read_page(house.organizer, consistency="strong")
+            assert await ChangeReader(limit=5).read_page(platform.organizer, consistency="strong")
         assert counts == [6, 6]
 
 
 @pytest.mark.parametrize("name", ["since", "expand"])
 async def test_invalid_query_parameter_is_named_in_the_error(name):
-    async with a_house() as house:
-        response = await house.organizer.get("/v1/changes", params={name: "yesterday"})
+    async with running_platform() as platform:
+        response = await platform.organizer.get("/v1/changes", params={name: "yesterday"})
         assert [error["field"] for error in response.json()["errors"]] == [f"query:{name}"]

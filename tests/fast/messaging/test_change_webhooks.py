@@ -13,12 +13,19 @@ import pytest
 from tests.support.api.changes import ChangeReader
 from tests.support.clock import wall_clock
 from tests.support.docs.asyncapi import document
-from tests.support.house import a_house, person
 from tests.support.invoices.business import COMPANY, SELLER
-from tests.support.notification.webhooks import OK, Poster
-from tests.support.payments.shop import a_shop, begun, came, eventually, noticed, practised
-from tests.support.series.passes import a_card, a_sale, book
-from tests.support.series.series import a_series, dates, settled
+from tests.support.notification.webhooks import OK, ScriptedPoster
+from tests.support.payments.shop import (
+    buy_in_test_mode,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_status,
+)
+from tests.support.platform import person, running_platform
+from tests.support.series.passes import book, buy_pass, create_pass_sale
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.domain import limits
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
@@ -39,42 +46,42 @@ def _quick_polls(monkeypatch):
 
 
 @cache
-def described():
+def asyncapi_components():
     return document()["components"]
 
 
-async def subscribe(house, kinds=CHANGE_KINDS, **fields):
+async def subscribe(platform, kinds=CHANGE_KINDS, **fields):
     body = {"url": "https://shop.example.org/hooks", "kinds": sorted(kinds), **fields}
-    created = await house.organizer.post("/v1/endpoints", json=body)
+    created = await platform.organizer.post("/v1/endpoints", json=body)
     assert created.status_code == 201, created.text
     return created.json()["endpoint"]["id"]
 
 
-async def delivered(house):
+async def deliver_webhooks(platform):
     """Run a new notification service until every webhook is sent, and return the bodies by endpoint.
 
     Each body is checked against the AsyncAPI schema and the list of changes.
     """
-    poster = Poster(lambda _: OK)
+    poster = ScriptedPoster(lambda _: OK)
     service = NotificationService(
-        notices=house.notices,
-        queries=house.ledger,
-        feed=house.feed,
-        vault=house.vault,
+        notices=platform.notices,
+        queries=platform.ledger,
+        feed=platform.feed,
+        vault=platform.vault,
         mail=[MemoryMailbox()],
-        clock=house.clock,
-        entropy=house.entropy,
-        settings=NotificationConfig("http://house", "Acme <acme@example.org>", house.signer, 1),
-        withheld=WithheldMailStore(house.documents, house.signer, house.entropy),
+        clock=platform.clock,
+        entropy=platform.entropy,
+        settings=NotificationConfig("http://house", "Acme <acme@example.org>", platform.signer, 1),
+        withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
         stores=NotificationStores(
-            house.notification_settings, house.notices, house.notices, poster, b"t" * 32
+            platform.notification_settings, platform.notices, platform.notices, poster, b"t" * 32
         ),
     )
 
     async def is_done():
-        actions = await house.notification_settings.actions((await house.notices.progress()).seq, 1)
-        is_planned = await house.notices.position(0) == (await house.ledger.head(0)).next_seq - 1
-        notices = await house.notices.search(Wanted(channel="webhook"), None, 1_000)
+        actions = await platform.notification_settings.actions((await platform.notices.progress()).seq, 1)
+        is_planned = await platform.notices.position(0) == (await platform.ledger.head(0)).next_seq - 1
+        notices = await platform.notices.search(Wanted(channel="webhook"), None, 1_000)
         return is_planned and not actions and all(row.status is NoticeStatus.ACCEPTED for row in notices)
 
     await service.start()
@@ -82,8 +89,8 @@ async def delivered(house):
         await eventually(is_done)
     finally:
         await service.stop()
-    components, bodies = described(), {}
-    listed = {change["id"]: change for change in await ChangeReader().catch_up(house.organizer)}
+    components, bodies = asyncapi_components(), {}
+    listed = {change["id"]: change for change in await ChangeReader().catch_up(platform.organizer)}
     for post in poster.posts:
         body = json.loads(post.body)
         kind = body["type"].removeprefix("veltrix.").removesuffix(".v1")
@@ -107,45 +114,48 @@ def data_of(bodies, kind):
     return [body["data"] for body in bodies if body["kind"] == kind]
 
 
-async def paid_online(house, provider, event, **fields):
-    created = (await house.register(event, person() | fields)).json()
-    payment = (await begun(house, created["link"]))["id"]
+async def register_and_pay_online(platform, provider, event, **fields):
+    created = (await platform.register(event, person() | fields)).json()
+    payment = (await start_online_payment(platform, created["link"]))["id"]
     provider.pay(payment)
-    await noticed(house, payment)
-    await came(house, created["registration"]["id"], "confirmed")
+    await send_payment_webhook(platform, payment)
+    await wait_for_status(platform, created["registration"]["id"], "confirmed")
     return created["registration"]["id"], payment
 
 
-async def refunded(house, registration, payment, amount_minor=100):
+async def refund_payment(platform, registration, payment, amount_minor=100):
     body = {"payment": payment, "amount_minor": amount_minor, "accept_less": True}
-    response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+    response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
     assert response.status_code == 200, response.text
     return response.json()["refunds"][-1]["id"]
 
 
-async def reported(house, payment, condition):
+async def notify_and_wait(platform, payment, condition):
     """Deliver the provider's webhook twice, and wait until the stored payment meets the condition."""
     for _ in range(2):
-        await noticed(house, payment)
+        await send_payment_webhook(platform, payment)
 
     async def is_met():
-        return condition((await house.service.base.stores.payments.get("acme", payment)).value)
+        return condition((await platform.service.base.stores.payments.get("acme", payment)).value)
 
     await eventually(is_met)
 
 
-def later(house, seconds):
+def advance_clock(platform, seconds):
     wall_clock.advance(seconds * 1000)
 
 
 @pytest.mark.parametrize("ordered", [False, True])
 async def test_invoice_and_refund_webhooks_go_once_to_explicit_subscribers(ordered):
-    async with a_shop() as (house, provider, event):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        endpoint_id, default_endpoint = await subscribe(house, ordered=ordered), await subscribe(house, ())
-        registration, payment = await paid_online(house, provider, event, invoice=COMPANY)
-        refund = await refunded(house, registration, payment)
-        bodies = await delivered(house)
+    async with online_shop() as (platform, provider, event):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        endpoint_id, default_endpoint = (
+            await subscribe(platform, ordered=ordered),
+            await subscribe(platform, ()),
+        )
+        registration, payment = await register_and_pay_online(platform, provider, event, invoice=COMPANY)
+        refund = await refund_payment(platform, registration, payment)
+        bodies = await deliver_webhooks(platform)
         assert kinds_of(bodies[endpoint_id]) == {"invoice.issued": 2, "invoice.credited": 1, "refund.sent": 1}
         assert kinds_of(bodies[default_endpoint]).keys().isdisjoint(CHANGE_KINDS)
         assert "registration.payment_recorded" in kinds_of(bodies[default_endpoint])
@@ -154,35 +164,36 @@ async def test_invoice_and_refund_webhooks_go_once_to_explicit_subscribers(order
             "id": refund, "amount_minor": 100, "currency": "EUR", "source": "provider", "payments": [payment],
         }  # fmt: skip
         (credited,) = data_of(bodies[endpoint_id], "invoice.credited")
-        assert (await house.organizer.get(credited["invoice"]["url"])).content.startswith(b"%PDF")
+        assert (await platform.organizer.get(credited["invoice"]["url"])).content.startswith(b"%PDF")
         assert "Ada" not in json.dumps(bodies[endpoint_id])
-        assert await delivered(house) == {}
+        assert await deliver_webhooks(platform) == {}
 
         assert provider.fail_refund(refund)
-        later(house, 10)
-        await reported(house, payment, lambda value: value.refunds[0].state == "failed")
-        await eventually(lambda: has_failed(house, registration))
+        advance_clock(platform, 10)
+        await notify_and_wait(platform, payment, lambda value: value.refunds[0].state == "failed")
+        await eventually(lambda: has_failed_refund(platform, registration))
         assert [
-            data["refund"]["id"] for data in data_of((await delivered(house))[endpoint_id], "refund.failed")
+            data["refund"]["id"]
+            for data in data_of((await deliver_webhooks(platform))[endpoint_id], "refund.failed")
         ] == [refund]
 
 
-async def has_failed(house, registration):
-    return (await house.ledger.registration(registration)).account.refunds[-1].status == "failed"
+async def has_failed_refund(platform, registration):
+    return (await platform.ledger.registration(registration)).account.refunds[-1].status == "failed"
 
 
 async def test_refund_in_test_mode_is_reported_and_flagged():
     """Refunds in test mode have no journal rows."""
-    async with a_shop() as (house, _, event):
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    async with online_shop() as (platform, _, event):
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         endpoint_id, confirmation_endpoint = (
-            await subscribe(house),
-            await subscribe(house, ["registration.confirmed"]),
+            await subscribe(platform),
+            await subscribe(platform, ["registration.confirmed"]),
         )
-        registration, *_ = await practised(house, event)
-        (payment,) = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
-        await refunded(house, registration, payment["id"])
-        bodies = await delivered(house)
+        registration, *_ = await buy_in_test_mode(platform, event)
+        (payment,) = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        await refund_payment(platform, registration, payment["id"])
+        bodies = await deliver_webhooks(platform)
         assert kinds_of(bodies[endpoint_id]) == {"refund.sent": 1}
         assert [
             body["data"]["registration"]["practice"]
@@ -192,23 +203,25 @@ async def test_refund_in_test_mode_is_reported_and_flagged():
 
 async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed():
     """No fact records this failure, because no money was set aside for the refund."""
-    async with a_shop() as (house, provider, event):
-        endpoint_id = await subscribe(house)
-        registration, payment = await paid_online(house, provider, event)
-        await reported(house, payment, lambda value: value.stage == "paid" and value.looked_ms)
+    async with online_shop() as (platform, provider, event):
+        endpoint_id = await subscribe(platform)
+        registration, payment = await register_and_pay_online(platform, provider, event)
+        await notify_and_wait(platform, payment, lambda value: value.stage == "paid" and value.looked_ms)
         page = provider.page_of(payment)
         page.orders["theirs"] = RefundOrder("theirs", 1, payment, "", 700, "EUR")
         page.refunds["theirs"] = ProviderRefund("theirs", RefundState.DONE)
-        refund = await refunded(house, registration, payment, 700)
-        await reported(house, payment, lambda value: len(value.refunds) == 2 and not value.refunds_unread)
-        (failed,) = data_of((await delivered(house))[endpoint_id], "refund.failed")
+        refund = await refund_payment(platform, registration, payment, 700)
+        await notify_and_wait(
+            platform, payment, lambda value: len(value.refunds) == 2 and not value.refunds_unread
+        )
+        (failed,) = data_of((await deliver_webhooks(platform))[endpoint_id], "refund.failed")
         assert (failed["refund"]["id"], failed["registration"]["id"]) == (refund, registration)
         assert "practice" not in failed["registration"]
 
 
-def die_once_after_queueing(house):
+def die_once_after_queueing(platform):
     """Make the next webhook get queued and then raise, as if the process had crashed."""
-    settings, crashes = house.notification_settings, []
+    settings, crashes = platform.notification_settings, []
     add_actions = settings.add_actions
 
     async def add_and_die(actions):
@@ -221,17 +234,17 @@ def die_once_after_queueing(house):
 
 
 async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webhooks():
-    async with a_shop() as (house, provider, event):
-        endpoint_id = await subscribe(house)
-        registration, payment = await paid_online(house, provider, event)
-        page, crashes = provider.page_of(payment), die_once_after_queueing(house)
-        later(house, 10)
+    async with online_shop() as (platform, provider, event):
+        endpoint_id = await subscribe(platform)
+        registration, payment = await register_and_pay_online(platform, provider, event)
+        page, crashes = provider.page_of(payment), die_once_after_queueing(platform)
+        advance_clock(platform, 10)
         for withdrawn_minor in (100, 0):
             page.disputed, page.withdrawn_minor = True, withdrawn_minor
-            await reported(
-                house, payment, lambda value: value.announced_dispute == (True, page.withdrawn_minor)
+            await notify_and_wait(
+                platform, payment, lambda value: value.announced_dispute == (True, page.withdrawn_minor)
             )
-        bodies = (await delivered(house))[endpoint_id]
+        bodies = (await deliver_webhooks(platform))[endpoint_id]
         assert crashes
         assert kinds_of(bodies) == {"dispute.opened": 1, "dispute.changed": 1}
         dispute = data_of(bodies, "dispute.opened")[0]["dispute"]
@@ -244,24 +257,24 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
 
 async def test_a_series_is_reported_from_its_creation_to_its_end():
     """A no-op update sends no webhook, and the deletion completes after a crash."""
-    async with a_house() as house:
-        await house.adopted()
-        endpoint_id = await subscribe(house)
-        series = await a_series(house)
+    async with running_platform() as platform:
+        await platform.adopted()
+        endpoint_id = await subscribe(platform)
+        series = await create_weekly_series(platform)
         for _ in range(2):
-            await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 5})
-        await settled(house, series)
-        events = {date["event"] for date in await dates(house, series)}
-        die_once_after_queueing(house)
-        assert (await house.organizer.delete(f"/v1/series/{series}")).status_code == 503
-        later(house, round(limits.WORK_LEASE_S) + 1)
+            await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 5})
+        await wait_for_series(platform, series)
+        events = {date["event"] for date in await dates(platform, series)}
+        die_once_after_queueing(platform)
+        assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 503
+        advance_clock(platform, round(limits.WORK_LEASE_S) + 1)
 
         async def is_gone():
-            house.service.features.series.generator.work.wake()
-            return (await house.organizer.get(f"/v1/series/{series}")).status_code == 404
+            platform.service.features.series.generator.work.wake()
+            return (await platform.organizer.get(f"/v1/series/{series}")).status_code == 404
 
         await eventually(is_gone)
-        bodies = (await delivered(house))[endpoint_id]
+        bodies = (await deliver_webhooks(platform))[endpoint_id]
         counts = kinds_of(bodies)
         assert [counts[f"series.{name}"] for name in ("created", "changed", "deleted")] == [1, 1, 1]
         assert {data["event"] for data in data_of(bodies, "series.date_changed")} == events
@@ -269,13 +282,13 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
 
 
 async def test_a_visit_is_reported_as_a_change_of_its_pass():
-    async with a_house() as house:
-        await house.adopted()
-        endpoint_id = await subscribe(house, ["card.changed"])
-        series, sale = await a_sale(house)
-        link = await a_card(house, sale, begin=True)
-        assert (await book(house, link, (await dates(house, series))[0]["event"])).is_success
-        assert [body["data"]["event"] for body in (await delivered(house))[endpoint_id]] == [sale]
+    async with running_platform() as platform:
+        await platform.adopted()
+        endpoint_id = await subscribe(platform, ["card.changed"])
+        series, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale, begin=True)
+        assert (await book(platform, link, (await dates(platform, series))[0]["event"])).is_success
+        assert [body["data"]["event"] for body in (await deliver_webhooks(platform))[endpoint_id]] == [sale]
 
 
 async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
@@ -284,12 +297,12 @@ async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
     The API rejects such a subscription, but the command line can still store one.
     """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-    async with a_house(rules_version=10) as house:
-        await house.adopted()
+    async with running_platform(rules_version=10) as platform:
+        await platform.adopted()
         body = {"url": "https://shop.example.org/hooks", "kinds": ["refund.sent"]}
-        refused = await house.organizer.post("/v1/endpoints", json=body)
+        refused = await platform.organizer.post("/v1/endpoints", json=body)
         assert refused.json()["type"].endswith("upgrade_in_progress")
-        await house.notification_settings.put_endpoint(Endpoint("ep_1", "acme", body["url"], CHANGE_KINDS))
-        await a_series(house)
-        assert await delivered(house) == {}
-        assert await house.notification_settings.actions(0, 10) == []
+        await platform.notification_settings.put_endpoint(Endpoint("ep_1", "acme", body["url"], CHANGE_KINDS))
+        await create_weekly_series(platform)
+        assert await deliver_webhooks(platform) == {}
+        assert await platform.notification_settings.actions(0, 10) == []

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
@@ -21,20 +21,20 @@ from veltrix.encoding.wire import encode_fact
 from veltrix.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor
 from veltrix.web.problems import Problem
 
-PRIVATE = ("person", "box", "hash_key", "sealed", "key_id", "access_code", "fingerprint")
+PRIVATE_FIELDS = ("person", "box", "hash_key", "sealed", "key_id", "access_code", "fingerprint")
 
 
-async def published(house):
+async def wait_until_published(platform):
     """Wait until the relay has marked every fact as published."""
-    for partition in range(house.log.identity.partitions):
-        head = await house.ledger.head(partition)
+    for partition in range(platform.log.identity.partitions):
+        head = await platform.ledger.head(partition)
         while head is not None and head.relayed_seq < head.next_seq - 1:
-            await house.pause()
-            await house.decide()
-            head = await house.ledger.head(partition)
+            await platform.pause()
+            await platform.decide()
+            head = await platform.ledger.head(partition)
 
 
-async def everything(house, client, limit="2"):
+async def read_all_facts(platform, client, limit="2"):
     """Page through the feed, and return all facts and the final cursor."""
     facts, after = [], ""  # a new consumer starts with an empty cursor
     while True:
@@ -51,50 +51,50 @@ async def everything(house, client, limit="2"):
 
 @pytest.mark.parametrize("partitions", [1, 3])
 async def test_every_fact_is_returned_once_in_partition_order(partitions):
-    async with a_house(partitions=partitions) as house:
-        events = [await house.open_event() for _ in range(3)]
+    async with running_platform(partitions=partitions) as platform:
+        events = [await platform.open_event() for _ in range(3)]
         for event in events:
             for name in ("Ada", "Grace", "Edith"):
-                await house.register(event, person(name))
-        await published(house)
-        facts, after = await everything(house, house.organizer)
+                await platform.register(event, person(name))
+        await wait_until_published(platform)
+        facts, after = await read_all_facts(platform, platform.organizer)
         by_partition: dict[str, list[int]] = {}
         for fact in facts:
             partition, _, seq = fact["id"].partition("-")
             by_partition.setdefault(partition, []).append(int(seq))
         assert all(seqs == sorted(set(seqs)) for seqs in by_partition.values())
         assert sum(len(seqs) for seqs in by_partition.values()) == 3 * (2 + 3)
-        assert (await everything(house, house.organizer, "500"))[0] == sorted(
+        assert (await read_all_facts(platform, platform.organizer, "500"))[0] == sorted(
             facts, key=lambda fact: [int(part) for part in fact["id"].split("-")]
         )
-        empty_page = (await house.organizer.get("/v1/facts", params={"after": after})).json()
+        empty_page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
         assert (empty_page["items"], empty_page["more"]) == ([], False)
-        await house.register(events[0], person("Mary"))
-        await published(house)
-        page = (await house.organizer.get("/v1/facts", params={"after": after})).json()
+        await platform.register(events[0], person("Mary"))
+        await wait_until_published(platform)
+        page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
         assert [fact["type"] for fact in page["items"]] == ["veltrix.registration.waitlisted.v1"]
 
 
 async def test_other_organizers_facts_are_hidden_but_the_cursor_advances():
-    async with a_house() as house:
-        await house.register(await house.open_event())
-        await published(house)
-        stranger = house.client(await house.new_key("read", organizer="other"))
-        facts, after = await everything(house, stranger)
+    async with running_platform() as platform:
+        await platform.register(await platform.open_event())
+        await wait_until_published(platform)
+        stranger = platform.client(await platform.new_key("read", organizer="other"))
+        facts, after = await read_all_facts(platform, stranger)
         assert facts == []
-        assert after == (await everything(house, house.organizer))[1]
+        assert after == (await read_all_facts(platform, platform.organizer))[1]
 
 
 async def test_facts_contain_no_personal_data():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.register(event, person("Zaphod"))
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "zaphod@example.org"})
-        await published(house)
-        text = json.dumps((await everything(house, house.organizer))[0]).lower()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event, person("Zaphod"))
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "zaphod@example.org"})
+        await wait_until_published(platform)
+        text = json.dumps((await read_all_facts(platform, platform.organizer))[0]).lower()
         assert "veltrix.registration.confirmed.v1" in text
         assert "veltrix.person.erased.v1" in text
-        entry = await house.service.base.event_cache.find(event)
+        entry = await platform.service.base.event_cache.find(event)
         for secret in ("zaphod", "example.org", entry.hashes.person("zaphod@example.org"), "sealed", "box"):
             assert secret not in text
 
@@ -108,8 +108,8 @@ def test_every_public_fact_is_a_valid_cloud_event_without_private_fields(kind):
     assert fact.source == "https://tickets.example"
     assert raw == encode_public_fact(FACTS[kind], "https://tickets.example")
     internal = encode_fact(FACTS[kind]).decode()
-    assert any(name in internal for name in PRIVATE) or kind == "person.erased"
-    for name in PRIVATE:
+    assert any(name in internal for name in PRIVATE_FIELDS) or kind == "person.erased"
+    for name in PRIVATE_FIELDS:
         assert f'"{name}"' not in raw.decode()
 
 
@@ -144,13 +144,13 @@ def test_arbitrary_cursor_decodes_to_a_valid_position_or_raises_bad_cursor(text)
 
 
 async def test_invalid_cursors_return_400():
-    async with a_house(deciding=False) as house:
+    async with running_platform(deciding=False) as platform:
         for after in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),
             encode_feed_cursor(FeedPosition(0, [1] * 9)),
             "!",
             "_w",
         ):
-            response = await house.organizer.get("/v1/facts", params={"after": after})
+            response = await platform.organizer.get("/v1/facts", params={"after": after})
             assert response.status_code == 400
             assert response.json()["type"].endswith("bad_cursor")

@@ -13,16 +13,15 @@ import icalendar
 import msgspec
 import pytest
 
-from tests.support.console.browsing import Browser, a_console, link_in
-from tests.support.house import EVENT, a_house, person, quick, strong_key
-from tests.support.messaging.accounts import a_post_office, until
-from tests.support.messaging.bounces import NOTICE, dsn, failed
-from tests.support.messaging.microsoft import APP, SECRET, a_microsoft
-from tests.support.messaging.office import NOW, WORDS
+from tests.support.console.browsing import Browser, link_in, running_console
+from tests.support.messaging.accounts import mail_account_harness, until
+from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
+from tests.support.messaging.microsoft import APP, SECRET, running_token_endpoint
+from tests.support.messaging.office import MESSAGE_TEXTS, NOW
 from tests.support.notification.mail_server import MailServer, certificate, serving
-from tests.support.notification.smtp import ACCEPTED
-from tests.support.notification.smtp import plain as plain_mail
+from tests.support.notification.smtp import ACCEPTED, plain_mail
 from tests.support.notification.stage import SIGNER
+from tests.support.platform import EVENT, person, quick, running_platform, strong_key
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.app.service_settings import notification_config, smtp_of
 from veltrix.config import load
@@ -52,14 +51,14 @@ def _quick_polls(monkeypatch):
     monkeypatch.setattr(limits, "MAIL_BUDGET_POLL_MS", 100)
 
 
-def fault(response) -> tuple[str, str]:
+def field_error(response) -> tuple[str, str]:
     assert response.status_code == 422, response.text
     (error,) = response.json()["errors"]
     return error["field"], error["fault"]
 
 
-async def other_organizers_event(house) -> str:
-    client = house.client(await house.new_key("write", organizer="other"))
+async def other_organizers_event(platform) -> str:
+    client = platform.client(await platform.new_key("write", organizer="other"))
     headers = {"idempotency-key": strong_key()}
     event = (await client.post("/v1/events", json=EVENT, headers=headers)).json()["id"]
     await client.post(f"/v1/events/{event}/open", headers={"idempotency-key": strong_key()})
@@ -67,20 +66,22 @@ async def other_organizers_event(house) -> str:
 
 
 async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event()
-        registration = (await house.register(event, person())).json()["registration"]["id"]
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event()
+        registration = (await platform.register(event, person())).json()["registration"]["id"]
         await until(office.files)
         path = f"/v1/events/{event}/messages"
-        message = (await house.organizer.post(path, json={"texts": WORDS, "send": NOW})).json()["message"][
-            "id"
-        ]
+        message = (await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": NOW})).json()[
+            "message"
+        ]["id"]
 
         async def deliveries():
-            return (await house.organizer.get(f"{path}/{message}")).json()["deliveries"]
+            return (await platform.organizer.get(f"{path}/{message}")).json()["deliveries"]
 
         async def is_written():
-            history = (await house.organizer.get(f"/v1/registrations/{registration}/history")).json()["items"]
+            history = (await platform.organizer.get(f"/v1/registrations/{registration}/history")).json()[
+                "items"
+            ]
             states = {entry["status"] for entry in history if entry["kind"] == "mail"}
             return (await deliveries())["unsent"] == 1 and states == {"unsent"}
 
@@ -92,52 +93,56 @@ async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
         assert "Mail doesn’t work." in await browser.open("/console")
         assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
         assert ">not sent<" in await browser.open(f"/console/events/{event}/messages")
-        assert "No e-mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")
-        assert (await house.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
+        assert "No e-mail was sent" in await Browser(platform.client()).open(
+            "/console/sign-in?done=link_mailed"
+        )
+        assert (await platform.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
 
 
 async def test_mail_state_follows_the_transport_announced_by_the_notification_service():
-    async with a_house(quick(mail_leaves=False)) as house:
-        states = house.service.base.mail_states
+    async with running_platform(quick(mail_leaves=False)) as platform:
+        states = platform.service.base.mail_states
         assert await states.of_deployment() == "not_set_up"
-        await announce_transport(house.notices, house.notices, "smtp")
+        await announce_transport(platform.notices, platform.notices, "smtp")
         assert await states.of_deployment() == "working"
-        await house.notices.change_target(Target("email", TargetState.OPEN))
+        await platform.notices.change_target(Target("email", TargetState.OPEN))
         assert await states.of("acme") == "failing"
-        await announce_transport(house.notices, house.notices, "spool")
+        await announce_transport(platform.notices, platform.notices, "spool")
         assert await states.of_deployment() == "not_set_up"
 
 
 async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(tmp_path):
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event()
-        await house.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
-        await house.register(event, person("Ada"))
-        link = (await house.register(event, person("Bo"))).json()["link"]
-        await house.public.post(f"/v1/registrations/{link}/cancel", headers={"idempotency-key": strong_key()})
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event()
+        await platform.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
+        await platform.register(event, person("Ada"))
+        link = (await platform.register(event, person("Bo"))).json()["link"]
+        await platform.public.post(
+            f"/v1/registrations/{link}/cancel", headers={"idempotency-key": strong_key()}
+        )
         await until(lambda: len(office.files()) == 3)
         saved = await office.save()
         assert saved.json()["security"] == "starttls"
-        assert "secret" not in saved.text + (await house.organizer.get("/v1/mail-account")).text
-        assert b"secret" not in (await house.documents.document("acme", "mail_account", "account")).content
-        await house.register(event, person("Cy"))
+        assert "secret" not in saved.text + (await platform.organizer.get("/v1/mail-account")).text
+        assert b"secret" not in (await platform.documents.document("acme", "mail_account", "account")).content
+        await platform.register(event, person("Cy"))
         await until(office.sent)
         assert await office.status() == {"state": "working", "waiting": 1}
         for _ in range(2):
-            assert (await house.organizer.post("/v1/mail-status/catch-ups")).json()["waiting"] == 0
+            assert (await platform.organizer.post("/v1/mail-status/catch-ups")).json()["waiting"] == 0
         await until(lambda: len(office.sent()) == 2)
-        response = await house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
+        response = await platform.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
         assert response.status_code == 204
         assert [mail[1][0].partition("@")[0] for mail in office.server.accepted] == ["cy", "ada", "me"]
         assert {mail[0] for mail in office.server.accepted} == {"box@pottery.example.org"}
         headers = {(mail["from"], mail["reply-to"]) for mail in office.sent()}
         assert headers == {("Töpferei <box@pottery.example.org>", "Töpferei <hi@example.org>")}
-        assert "sends no e-mails" not in (await house.public.get(f"/e/{event}")).text
+        assert "sends no e-mails" not in (await platform.public.get(f"/e/{event}")).text
         assert len(office.files()) == 3
 
 
 async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
-    async with a_post_office(tmp_path) as office, serving(MailServer()) as plain:
+    async with mail_account_harness(tmp_path) as office, serving(MailServer()) as plain:
         for changes, field, expected_text in (
             ({"password": "wrong"}, "/password", "refused the user name or password"),
             ({"host": "nowhere.test"}, "/host", "no server has this name"),
@@ -146,17 +151,19 @@ async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
             ({"security": "tls"}, "/security", "encryption"),
             ({"port": plain.port}, "/security", "encryption"),
         ):
-            error_field, text = fault(await office.save(**changes))
+            error_field, text = field_error(await office.save(**changes))
             assert (error_field, expected_text in text) == (field, True), (changes, text)
-        assert (await office.house.organizer.get("/v1/mail-account")).status_code == 409
+        assert (await office.platform.organizer.get("/v1/mail-account")).status_code == 409
         await office.save()
         office.server.answers["MAIL"] = "553 5.7.1 not yours"
-        response = await office.house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
-        assert fault(response)[0] == "/sender"
+        response = await office.platform.organizer.post(
+            "/v1/mail-account/tests", json={"to": "me@example.org"}
+        )
+        assert field_error(response)[0] == "/sender"
 
 
 async def test_stored_password_is_not_reused_when_connection_settings_change(tmp_path):
-    async with a_post_office(tmp_path) as office:
+    async with mail_account_harness(tmp_path) as office:
         await office.save()
         assert (await office.save(password="", sender="new@example.org")).status_code == 200
         connections = office.server.connections
@@ -167,28 +174,32 @@ async def test_stored_password_is_not_reused_when_connection_settings_change(tmp
             {"microsoft": APP},
             {"imap": {"host": "127.0.0.1", "port": office.server.port}},
         ):
-            assert fault(await office.save(password="", **changes))[0] == "/password"
+            assert field_error(await office.save(password="", **changes))[0] == "/password"
         async with serving(MailServer()) as other:
-            assert fault(await office.save(password="", port=other.port))[0] == "/password"
+            assert field_error(await office.save(password="", port=other.port))[0] == "/password"
         assert (office.server.connections, other.connections) == (connections, 0)
 
 
 async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tmp_path):
-    async with a_post_office(tmp_path, networks=()) as office:
-        house = office.house
+    async with mail_account_harness(tmp_path, networks=()) as office:
+        platform = office.platform
         for host in ("127.0.0.1", "alias.test"):
-            assert "may not connect" in fault(await office.save(host=host))[1]
+            assert "may not connect" in field_error(await office.save(host=host))[1]
         stored = MailAccount(security=MailSecurity.STARTTLS, **office.account | {"host": "alias.test"})
         inbox = msgspec.structs.replace(stored, imap=ImapServer(stored.host, stored.port, stored.security))
-        assert await house.notification_ports.mail_servers.read_reports(inbox, None) is AccountFault.FORBIDDEN
+        assert (
+            await platform.notification_ports.mail_servers.read_reports(inbox, None) is AccountFault.FORBIDDEN
+        )
         with pytest.raises(NoToken, match="not allowed"):
             await MicrosoftTokens(office.microsoft.url, (), MicrosoftApp(**APP), SECRET).current()
         assert office.microsoft.requests == 0
-        await house.service.base.stores.mail_accounts.save("acme", stored)
-        await house.register(await house.open_event(), person())
+        await platform.service.base.stores.mail_accounts.save("acme", stored)
+        await platform.register(await platform.open_event(), person())
 
         async def is_requeued():
-            notices = (await house.organizer.get("/v1/notices", params={"channel": "email"})).json()["items"]
+            notices = (await platform.organizer.get("/v1/notices", params={"channel": "email"})).json()[
+                "items"
+            ]
             return notices and notices[0]["status"] == "pending" and "loopback" in notices[0]["detail"]
 
         await until(is_requeued)
@@ -197,14 +208,14 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
 
 async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
     """Twelve mails are more than the deployment may have in flight at once."""
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event(**ROOMY)
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event(**ROOMY)
         await office.save()
         office.server.hang = "MAIL"
         for number in range(12):
-            await house.register(event, person(f"Ada{number}"))
+            await platform.register(event, person(f"Ada{number}"))
         await office.server.reached.wait()
-        await house.register(await other_organizers_event(house), person("Bo"))
+        await platform.register(await other_organizers_event(platform), person("Bo"))
         await until(office.files)
         assert not office.sent()
         office.server.release.set()
@@ -214,26 +225,26 @@ async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
 async def test_mails_of_a_failing_account_use_the_default_transport_after_its_removal(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "MAIL_RETRY_JITTER", 0.0)
     monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 20)
-    async with a_post_office(tmp_path) as office:
-        house = office.house
+    async with mail_account_harness(tmp_path) as office:
+        platform = office.platform
         await office.save()
         office.server.answers["MAIL"] = "535 5.7.8 no"
-        await house.register(await house.open_event(), person())
+        await platform.register(await platform.open_event(), person())
 
         async def is_failing():
             return (await office.status())["state"] == "failing"
 
         await until(is_failing)
-        assert [target.name for target in await house.notices.targets()] == ["email:acme"]
-        assert (await house.organizer.delete("/v1/mail-account")).status_code == 204
+        assert [target.name for target in await platform.notices.targets()] == ["email:acme"]
+        assert (await platform.organizer.delete("/v1/mail-account")).status_code == 204
         await until(office.files)
 
 
 async def test_sign_in_link_sent_through_an_account_opens_only_that_team(tmp_path):
-    async with a_post_office(tmp_path) as office:
+    async with mail_account_harness(tmp_path) as office:
         await office.sign_in(), await office.sign_in(organizer="other")
         await office.save()
-        browser = Browser(office.house.client())
+        browser = Browser(office.platform.client())
         await browser.open("/console/sign-in")
         assert "on its way" in await browser.send({"email": "owner@example.org"})
         await until(lambda: office.sent() and office.files())
@@ -253,20 +264,20 @@ def test_with_sender_rewrites_headers_but_not_the_body(name):
 async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monkeypatch):
     """After a rollback, the previous release would never send the mails in the account's queue."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-    async with a_post_office(tmp_path, rules_version=10) as office:
+    async with mail_account_harness(tmp_path, rules_version=10) as office:
         assert (await office.save()).status_code == 503
-        await office.house.adopt_newest_rules()
+        await office.platform.adopt_newest_rules()
         assert (await office.save()).status_code == 200
 
 
 async def test_calendar_replies_go_to_the_account(tmp_path):
     """This holds even after the same mail text was rendered for the deployment's address."""
-    async with a_post_office(tmp_path) as office:
-        event = await office.house.open_event()
-        await office.house.register(event, person())
+    async with mail_account_harness(tmp_path) as office:
+        event = await office.platform.open_event()
+        await office.platform.register(event, person())
         await until(office.files)
         await office.save()
-        await office.house.register(event, person())
+        await office.platform.register(event, person())
         await until(office.sent)
         (mail,) = office.sent()
         (entry,) = icalendar.Calendar.from_ical(next(mail.iter_attachments()).get_content()).events
@@ -277,24 +288,27 @@ async def test_calendar_replies_go_to_the_account(tmp_path):
 async def test_pasted_password_has_spaces_normalized_and_invisible_characters_rejected(tmp_path):
     body = MailAccountIn("smtp.example.org", "a@example.org", "abcd\u00a0efgh")
     assert parse_account(body, None, ()).password == "abcd efgh"
-    async with a_post_office(tmp_path) as office:
-        assert fault(await office.save(password="sec\ue000ret")) == (
+    async with mail_account_harness(tmp_path) as office:
+        assert field_error(await office.save(password="sec\ue000ret")) == (
             "/password",
             "contains an invisible character",
         )
 
 
 async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp_path):
-    async with a_post_office(tmp_path) as office:
+    async with mail_account_harness(tmp_path) as office:
         office.server.answers["AUTH"] = "550 5.7.30 Basic authentication is not supported."
         assert "OAuth" in (await office.save()).text
-        assert fault(await office.save(microsoft=APP)) == ("/password", "Microsoft refused the app")
-        assert fault(await office.save(microsoft=APP | {"tenant": "../x"}))[0] == "/microsoft/tenant"
-        assert fault(await office.save(microsoft=APP | {"tenant": "\x03?"}))[0] == "/microsoft/tenant"
-        assert "this mailbox" in fault(await office.save(microsoft=APP, password=SECRET, username="other"))[1]
+        assert field_error(await office.save(microsoft=APP)) == ("/password", "Microsoft refused the app")
+        assert field_error(await office.save(microsoft=APP | {"tenant": "../x"}))[0] == "/microsoft/tenant"
+        assert field_error(await office.save(microsoft=APP | {"tenant": "\x03?"}))[0] == "/microsoft/tenant"
+        assert (
+            "this mailbox"
+            in field_error(await office.save(microsoft=APP, password=SECRET, username="other"))[1]
+        )
         saved = await office.save(microsoft=APP, password=SECRET)
         assert (saved.json()["microsoft"], SECRET in saved.text) == (APP, False)
-        event, requests = await office.house.open_event(**ROOMY), office.microsoft.requests
+        event, requests = await office.platform.open_event(**ROOMY), office.microsoft.requests
         office.server.closes = True
         await office.invite(event, "ada@example.org", "bo@example.org")
         await office.until_invitations(event, sent=2)
@@ -305,7 +319,7 @@ async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp
 
 
 async def test_an_expired_token_is_renewed():
-    async with a_microsoft() as microsoft:
+    async with running_token_endpoint() as microsoft:
         microsoft.lifetime_s = 0
         tokens = MicrosoftTokens(microsoft.url, ["127.0.0.1/32"], MicrosoftApp(**APP), SECRET)
         assert [await tokens.current(), await tokens.current()] == microsoft.tokens
@@ -350,7 +364,10 @@ async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
                     ]
                 )
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, a_post_office(tmp_path) as office:
+    async with (
+        await asyncio.start_server(serve, "127.0.0.1", 0) as server,
+        mail_account_harness(tmp_path) as office,
+    ):
         imap = {"host": "127.0.0.1", "port": server.sockets[0].getsockname()[1], "security": "none"}
         assert (await office.save(microsoft=APP, password=SECRET, imap=imap)).status_code == 200
 
@@ -375,7 +392,10 @@ async def test_microsoft_inbox_refusal_is_reported_as_a_missing_permission(tmp_p
                     writer.write(b"* CAPABILITY IMAP4rev1 AUTH=XOAUTH2\r\n")
                 writer.write(tag + (b" BAD not connected\r\n" if command == b"EXAMINE" else b" OK done\r\n"))
 
-    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, a_post_office(tmp_path) as office:
+    async with (
+        await asyncio.start_server(serve, "127.0.0.1", 0) as server,
+        mail_account_harness(tmp_path) as office,
+    ):
         imap = {"host": "127.0.0.1", "port": server.sockets[0].getsockname()[1], "security": "none"}
         assert "may not use" in (await office.save(microsoft=APP, password=SECRET, imap=imap)).text
 
@@ -395,16 +415,16 @@ def test_limits_are_prefilled_for_known_providers():
 
 
 async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event(**ROOMY)
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event(**ROOMY)
         browser = await office.sign_in()
         await office.save(sending_limits={"per_day": 10})
 
         async def forecast_days(mails: int, bulk: str = "true") -> int | None:
-            forecast = await house.organizer.get(f"/v1/mail-forecast?mails={mails}&bulk={bulk}")
+            forecast = await platform.organizer.get(f"/v1/mail-forecast?mails={mails}&bulk={bulk}")
             finishes_at = forecast.json()["finishes_at"]
             return finishes_at and round(
-                (datetime.fromisoformat(finishes_at).timestamp() - house.clock.now_ms() / 1000) / 86_400
+                (datetime.fromisoformat(finishes_at).timestamp() - platform.clock.now_ms() / 1000) / 86_400
             )
 
         assert [await forecast_days(mails) for mails in (8, 9, 17)] == [None, 1, 2]
@@ -416,17 +436,17 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         assert "(10 a day), and tickets go first" in preview.text
         await office.invite(event, *addresses)
         await office.until_invitations(event, sent=8, waiting=4)
-        await house.register(event, person("Ada"))
+        await platform.register(event, person("Ada"))
         await until(lambda: len(office.sent()) == 9)
         assert office.server.accepted[-1][1] == ["ada@example.org"]
         page = await browser.open(f"/console/events/{event}/invitations")
         assert ("The last e-mail leaves" in page, "Remind" in page) == (True, False)
         path = f"/v1/events/{event}/messages"
-        sent = await house.organizer.post(path, json={"texts": WORDS, "send": NOW})
+        sent = await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": NOW})
         message = sent.json()["message"]["id"]
 
         async def is_waiting():
-            return (await house.organizer.get(f"{path}/{message}")).json()["deliveries"]["waiting"] == 1
+            return (await platform.organizer.get(f"{path}/{message}")).json()["deliveries"]["waiting"] == 1
 
         await until(is_waiting)
         assert "The last e-mail leaves" in await browser.open(f"/console/events/{event}/messages/{message}")
@@ -438,15 +458,15 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
 
 
 async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
-    async with a_post_office(tmp_path) as office:
-        event = await office.house.open_event()
+    async with mail_account_harness(tmp_path) as office:
+        event = await office.platform.open_event()
         await office.save()
         office.server.answers["RCPT"] = "550 5.1.1 User unknown"
         await office.invite(event, "gone@example.org")
         assert (await office.until_invitations(event, undeliverable=1))["counts"]["to_remind"] == 0
         assert (
             "undeliverable"
-            in (await office.house.organizer.get(f"/v1/events/{event}/invitation-export")).text
+            in (await office.platform.organizer.get(f"/v1/events/{event}/invitation-export")).text
         )
         browser, path = await office.sign_in(), f"/console/events/{event}/invitations?delivery="
         assert "gone@" in await browser.open(path + "undeliverable")
@@ -463,11 +483,11 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
     ],
 )
 async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(tmp_path, step, smtp_reply):
-    async with a_post_office(tmp_path) as office:
-        event, browser = await office.house.open_event(), await office.sign_in()
+    async with mail_account_harness(tmp_path) as office:
+        event, browser = await office.platform.open_event(), await office.sign_in()
         await office.save()
         office.server.answers[step] = smtp_reply
-        await office.house.register(event, person("Ada"))
+        await office.platform.register(event, person("Ada"))
 
         async def is_deferred():
             return (await office.status()).get("deferred") == 1
@@ -483,10 +503,10 @@ async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(
 
 async def test_a_repaired_account_is_not_called_failing():
     """The notification service closes the circuit breaker only after the page is shown."""
-    async with a_console() as (house, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
-        await house.notices.change_target(Target("email:acme", TargetState.OPEN))
-        await house.organizer.put("/v1/mail-account", json=account)
+        await platform.notices.change_target(Target("email:acme", TargetState.OPEN))
+        await platform.organizer.put("/v1/mail-account", json=account)
         browser = await sign_in()
         assert "not accepting mail" in await browser.open("/console/mail-account")
         assert "not accepting mail" not in await browser.send(account)
@@ -494,7 +514,7 @@ async def test_a_repaired_account_is_not_called_failing():
 
 async def test_operator_smtp_settings_support_oauth_and_sending_limits(tmp_path):
     async with (
-        a_microsoft() as microsoft,
+        running_token_endpoint() as microsoft,
         serving(MailServer(tokens=microsoft.tokens), tls=certificate(tmp_path)[0], login=True) as server,
     ):
         smtp = {
@@ -526,14 +546,16 @@ async def test_operator_smtp_settings_support_oauth_and_sending_limits(tmp_path)
 
 async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
     """The server has the mail, but has not responded yet."""
-    async with a_post_office(tmp_path) as office:
-        event = await office.house.open_event()
+    async with mail_account_harness(tmp_path) as office:
+        event = await office.platform.open_event()
         await office.save()
         office.server.mute = True
         await office.invite(event, "ada@example.org")
         await office.server.reached.wait()
-        report = dsn(failed("5.2.2")).replace(NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode())
-        (await office.house.organizer.post("/v1/bounces", content=report)).raise_for_status()
+        report = dsn(recipient_status("5.2.2")).replace(
+            NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode()
+        )
+        (await office.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
         await office.until_invitations(event, undeliverable=1)
         office.server.release.set()
         await office.until_invitations(event, undeliverable=1)
@@ -543,13 +565,15 @@ async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
 async def test_a_mail_is_retried_after_a_bounce_reports_a_sending_limit(tmp_path, monkeypatch, status):
     monkeypatch.setattr(limits, "SENDING_LIMIT_RETRY_MS", 50)
     monkeypatch.setattr(limits, "SENDING_LIMIT_ATTEMPTS", 2)
-    async with a_post_office(tmp_path) as office:
-        event = await office.house.open_event()
+    async with mail_account_harness(tmp_path) as office:
+        event = await office.platform.open_event()
         await office.save()
         await office.invite(event, "ada@example.org")
         await until(office.sent)
-        report = dsn(failed(status)).replace(NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode())
-        assert not (await office.house.organizer.post("/v1/bounces", content=report)).json()["suppressed"]
+        report = dsn(recipient_status(status)).replace(
+            NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode()
+        )
+        assert not (await office.platform.organizer.post("/v1/bounces", content=report)).json()["suppressed"]
         await until(lambda: len(office.sent()) == 2)
-        (await office.house.organizer.post("/v1/bounces", content=report)).raise_for_status()
+        (await office.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
         await office.until_invitations(event, undeliverable=1)

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house
-from tests.support.messaging.office import NOW, WORDS, Office, an_office
+from tests.support.messaging.office import MESSAGE_TEXTS, NOW, MessageHarness, message_harness
+from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
@@ -16,30 +16,30 @@ from veltrix.ports.errors import Unavailable
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 
-async def _given(office: Office, actions: int) -> bool:
-    return len(await office.house.notification_settings.actions(0, 9)) >= actions
+async def _has_queued_actions(office: MessageHarness, actions: int) -> bool:
+    return len(await office.platform.notification_settings.actions(0, 9)) >= actions
 
 
-async def _arrived(office: Office) -> bool:
-    return bool(office.told())
+async def _has_delivered_mail(office: MessageHarness) -> bool:
+    return bool(office.received_texts())
 
 
-async def _carried_out(office: Office, actions: int) -> bool:
-    return (await office.house.notices.progress()).seq >= actions
+async def _has_processed_actions(office: MessageHarness, actions: int) -> bool:
+    return (await office.platform.notices.progress()).seq >= actions
 
 
 async def test_a_message_reaches_its_group_once():
-    async with an_office() as office:
+    async with message_harness() as office:
         for name in ("Ada", "Bob", "Eve"):
             await office.register(name)
         await office.register("Zoe")
-        await office.house.register(
+        await office.platform.register(
             office.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
                            "seats": [{"category": "std"}]}
         )  # fmt: skip
         created = await office.write(to={"status": "waitlisted"}, send=NOW)
-        result = await office.ended(created["message"]["id"])
-        assert office.told().keys() == {"zoe"}
+        result = await office.wait_until_ended(created["message"]["id"])
+        assert office.received_texts().keys() == {"zoe"}
         assert result["deliveries"] == {
             "delivered": 1,
             "refused": 0,
@@ -52,35 +52,35 @@ async def test_a_message_reaches_its_group_once():
 
 async def test_recipients_are_selected_at_send_time(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with an_office() as office:
+    async with message_harness() as office:
         ada, _ = await office.register("Ada"), await office.register("Bob")
         wall_clock.freeze()
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
         created = await office.write(send={"when": "at", "time": time})
         assert created["message"]["status"] == "scheduled"
-        await office.house.organizer.post(f"/v1/registrations/{ada}/cancel")
+        await office.platform.organizer.post(f"/v1/registrations/{ada}/cancel")
         await office.register("Eve")
         wall_clock.resume()
-        result = await office.ended(created["message"]["id"])
-        assert office.told().keys() == {"bob", "eve"}
+        result = await office.wait_until_ended(created["message"]["id"])
+        assert office.received_texts().keys() == {"bob", "eve"}
         assert result["message"]["began_at"] >= created["message"]["sends_at"]
 
 
 async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 1)
-    async with an_office(sending=False) as office:
+    async with message_harness(sending=False) as office:
         for name in ("Ada", "Bob"):
             await office.register(name)
         created = await office.write(send=NOW)
         path = f"{office.path}/{created['message']['id']}"
-        await office.until(lambda: _given(office, 2))
-        assert (await office.house.organizer.delete(path)).status_code == 204
-        assert (await office.house.organizer.get(path)).json()["message"]["status"] == "stopped"
+        await office.until(lambda: _has_queued_actions(office, 2))
+        assert (await office.platform.organizer.delete(path)).status_code == 204
+        assert (await office.platform.organizer.get(path)).json()["message"]["status"] == "stopped"
         await office.notification.start()
-        await office.until(lambda: _carried_out(office, 2))
-        result = await office.ended(created["message"]["id"])
+        await office.until(lambda: _has_processed_actions(office, 2))
+        result = await office.wait_until_ended(created["message"]["id"])
         assert result["deliveries"] == {
             "delivered": 0,
             "refused": 0,
@@ -88,14 +88,14 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
             "waiting": 0,
             "unsent": 0,
         }
-        assert office.told() == {}
-        assert (await office.house.organizer.delete(path)).status_code == 204
-        assert (await office.house.organizer.get(path)).status_code == 404
+        assert office.received_texts() == {}
+        assert (await office.platform.organizer.delete(path)).status_code == 204
+        assert (await office.platform.organizer.get(path)).status_code == 404
 
 
 async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with an_office() as office:
+    async with message_harness() as office:
         await office.register("Ada")
         before = {"when": "before_start", "hours": 48}
         created = await office.write(send=before)
@@ -104,35 +104,35 @@ async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation
         path = f"/v1/events/{office.event}"
         tomorrow = (datetime.now(UTC) + timedelta(days=1)).date().isoformat()
         moved = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
-        assert (await office.house.organizer.patch(path, json=moved)).status_code == 200
-        assert (await office.ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
-        assert office.told().keys() == {"ada"}
-        await office.house.organizer.post(f"{path}/cancel")
-        result = await office.ended(later["message"]["id"])
+        assert (await office.platform.organizer.patch(path, json=moved)).status_code == 200
+        assert (await office.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
+        assert office.received_texts().keys() == {"ada"}
+        await office.platform.organizer.post(f"{path}/cancel")
+        result = await office.wait_until_ended(later["message"]["id"])
         assert (result["message"]["status"], result["message"]["reason"]) == ("stopped", "cancelled")
-        assert len(office.told()) == 1
+        assert len(office.received_texts()) == 1
 
 
 async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
     """A message that was scheduled after the cancellation is sent, even within the same millisecond."""
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with an_office() as office:
+    async with message_harness() as office:
         await office.register("Ada")
         wall_clock.freeze()
         earlier = await office.write(send={"when": "after_end", "hours": 1})
-        await office.house.organizer.post(f"/v1/events/{office.event}/cancel")
+        await office.platform.organizer.post(f"/v1/events/{office.event}/cancel")
         later = await office.write(send=NOW)
         wall_clock.resume()
-        stopped = (await office.ended(earlier["message"]["id"]))["message"]
+        stopped = (await office.wait_until_ended(earlier["message"]["id"]))["message"]
         assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
-        assert (await office.ended(later["message"]["id"]))["message"]["status"] == "sent"
+        assert (await office.wait_until_ended(later["message"]["id"]))["message"]["status"] == "sent"
 
 
 async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
     """The second job fails because the question that selects its recipients is removed."""
     diet = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "kind": "text"}]}
-    async with an_office(sending=False, form=diet) as office:
-        organizer = office.house.organizer
+    async with message_harness(sending=False, form=diet) as office:
+        organizer = office.platform.organizer
         planned = await office.write(send={"when": "before_start", "hours": 1})
         (job,) = (await organizer.get("/v1/jobs")).json()["items"]
         await organizer.delete(f"/v1/jobs/{job['id']}")
@@ -144,22 +144,22 @@ async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
         empty_form = {"form": {"version": 2, "questions": []}}
         assert (await organizer.patch(f"/v1/events/{office.event}", json=empty_form)).status_code == 200
         wall_clock.resume()
-        ended = await office.ended(created["message"]["id"])
+        ended = await office.wait_until_ended(created["message"]["id"])
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 
 
 async def test_message_can_be_edited_until_it_is_sent():
-    async with an_office() as office:
+    async with message_harness() as office:
         await office.register("Ada")
         draft = await office.write(to={"status": "waitlisted"})
         assert draft["message"]["status"] == "draft"
         path = f"{office.path}/{draft['message']['id']}"
-        organizer, body = office.house.organizer, {"texts": WORDS, "send": NOW}
+        organizer, body = office.platform.organizer, {"texts": MESSAGE_TEXTS, "send": NOW}
         stale = await organizer.put(path, json=body, headers={"if-match": '"7"'})
         assert stale.status_code == 412
         assert (await organizer.put(path, json=body, headers={"if-match": '"1"'})).status_code == 200
-        await office.ended(draft["message"]["id"])
-        assert office.told().keys() == {"ada"}
+        await office.wait_until_ended(draft["message"]["id"])
+        assert office.received_texts().keys() == {"ada"}
         assert (await organizer.put(path, json=body)).json()["type"].endswith("message_sent")
         assert [item["id"] for item in (await organizer.get(office.path)).json()["items"]] == [
             draft["message"]["id"]
@@ -167,23 +167,23 @@ async def test_message_can_be_edited_until_it_is_sent():
 
 
 async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organizer():
-    async with an_office() as office:
+    async with message_harness() as office:
         ada = await office.register("Ada")
-        organizer, path = office.house.organizer, f"/v1/events/{office.event}/message-preview"
+        organizer, path = office.platform.organizer, f"/v1/events/{office.event}/message-preview"
         assert (await organizer.put("/v1/branding", json={"name": "Tea & Co"})).status_code == 200
-        preview = (await organizer.post(path, json={"texts": WORDS, "registration": ada})).json()
+        preview = (await organizer.post(path, json={"texts": MESSAGE_TEXTS, "registration": ada})).json()
         assert (preview["subject"], preview["registrations"]) == ("News: Party", 1)
         assert "Hello Ada, bring a cup." in preview["text"]
         assert "Tea &amp; Co" in preview["html"]
         link = preview["text"].partition("/r/")[2].split()[0]
-        assert (await office.house.public.get(f"/v1/registrations/{link}")).status_code == 404
-        sample = (await organizer.post(path, json={"texts": WORDS, "to": {"status": "held"}})).json()
+        assert (await office.platform.public.get(f"/v1/registrations/{link}")).status_code == 404
+        sample = (await organizer.post(path, json={"texts": MESSAGE_TEXTS, "to": {"status": "held"}})).json()
         assert (sample["registrations"], sample["complete"]) == (0, True)
         assert "Hello Alex Sample" in sample["text"]
-        body = {"texts": WORDS, "email": "me@example.org"}
+        body = {"texts": MESSAGE_TEXTS, "email": "me@example.org"}
         await organizer.post(f"/v1/events/{office.event}/message-test", json=body)
-        await office.until(lambda: _arrived(office))
-        assert office.told().keys() == {"me"}
+        await office.until(lambda: _has_delivered_mail(office))
+        assert office.received_texts().keys() == {"me"}
 
 
 @pytest.mark.parametrize(
@@ -201,14 +201,14 @@ async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organi
     ],
 )
 async def test_invalid_message_is_rejected_with_the_offending_field(body, field):
-    async with an_office(sending=False) as office:
+    async with message_harness(sending=False) as office:
         problem = await office.write(422, **body)
         assert [error["field"] for error in problem["errors"]] == [field]
 
 
 async def test_data_export_has_messages_and_erasure_deletes_those_with_the_address():
-    async with an_office() as office:
-        organizer = office.house.organizer
+    async with message_harness() as office:
+        organizer = office.platform.organizer
         await office.register("Ada")
         with_address = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
         first = await office.write(send=NOW)
@@ -218,10 +218,10 @@ async def test_data_export_has_messages_and_erasure_deletes_those_with_the_addre
         }
         third = await office.write(texts=with_similar_addresses, send=NOW)
         for item in (first, second, third):
-            await office.ended(item["message"]["id"])
+            await office.wait_until_ended(item["message"]["id"])
         report = (await organizer.get("/v1/people/export?email=ada@example.org")).json()
         exported = [item["message"] for item in report["events"][0]["notices"] if item["kind"] == "message"]
-        assert len(exported) == 3 and with_address in exported and WORDS in exported
+        assert len(exported) == 3 and with_address in exported and MESSAGE_TEXTS in exported
         body = {"email": "ada@example.org"}
         erased = await organizer.post(f"/v1/events/{office.event}/erasures", json=body)
         assert erased.status_code == 200
@@ -230,18 +230,18 @@ async def test_data_export_has_messages_and_erasure_deletes_those_with_the_addre
 
 
 async def test_retried_request_creates_one_message():
-    async with an_office() as office:
+    async with message_harness() as office:
         await office.register("Ada")
-        organizer, headers = office.house.organizer, {"idempotency-key": "news-of-today"}
-        body = {"texts": WORDS, "send": NOW}
+        organizer, headers = office.platform.organizer, {"idempotency-key": "news-of-today"}
+        body = {"texts": MESSAGE_TEXTS, "send": NOW}
         responses = [await organizer.post(office.path, json=body, headers=headers) for _ in range(2)]
         assert {response.json()["message"]["id"] for response in responses} == {
             responses[0].headers["location"][-36:]
         }
-        other = await organizer.post(office.path, json={"texts": WORDS}, headers=headers)
+        other = await organizer.post(office.path, json={"texts": MESSAGE_TEXTS}, headers=headers)
         assert other.json()["type"].endswith("key_reused")
-        await office.ended(responses[0].json()["message"]["id"])
-        assert office.told().keys() == {"ada"}
+        await office.wait_until_ended(responses[0].json()["message"]["id"])
+        assert office.received_texts().keys() == {"ada"}
 
 
 async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch):
@@ -257,27 +257,27 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
 
     monkeypatch.setattr(JobRunner, "_save_step", fail_save_once)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.01)
-    async with an_office(pools=[{"key": "main", "capacity": 9}]) as office:
+    async with message_harness(pools=[{"key": "main", "capacity": 9}]) as office:
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]
         for name in names:
             await office.register(name)
         created = await office.write(send=NOW)
-        result = await office.ended(created["message"]["id"])
+        result = await office.wait_until_ended(created["message"]["id"])
         assert lost
-        assert list(office.told()) == [name.lower() for name in names]
+        assert list(office.received_texts()) == [name.lower() for name in names]
         assert result["message"]["people"] == len(names)
 
 
 async def test_new_recipient_filters_are_rejected_while_old_rules_are_pinned(monkeypatch):
     """After a rollback, release 0.7.0 must be able to send the message."""
-    async with a_house(rules_version=10) as house:
-        path = f"/v1/events/{await house.open_event()}/messages"
+    async with running_platform(rules_version=10) as platform:
+        path = f"/v1/events/{await platform.open_event()}/messages"
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         for to, is_stored in (
             ({"status": "confirmed"}, True),
             ({"status": "entered"}, False),
             ({"suspicious": "true"}, False),
         ):
-            body = {"to": to, "texts": WORDS}
-            response = await house.organizer.post(path, json=body)
+            body = {"to": to, "texts": MESSAGE_TEXTS}
+            response = await platform.organizer.post(path, json=body)
             assert response.status_code == (201 if is_stored else 503), response.text

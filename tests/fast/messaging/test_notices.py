@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.house import a_house
-from tests.support.messaging.notices import ENDPOINT, EVENT, MS, a_notice
+from tests.support.messaging.notices import ENDPOINT, EVENT, MS, make_notice
+from tests.support.platform import running_platform
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
@@ -17,13 +17,15 @@ from veltrix.ports.notification.notices import NoticeStatus, Planned, Result
 
 
 @pytest.fixture
-async def house():
+async def platform():
     """Yield a platform with six notices: accepted, refused, dead, held with unknown outcome, pending, and
     another organizer's.
     """
-    async with a_house(deciding=False) as running:
-        notices = [a_notice(seq) for seq in range(1, 5)] + [a_notice(5, channel="email", kind="confirmed")]
-        await running.notices.record(0, 0, 6, Planned([*notices, a_notice(6, organizer="other")]))
+    async with running_platform(deciding=False) as running:
+        notices = [make_notice(seq) for seq in range(1, 5)] + [
+            make_notice(5, channel="email", kind="confirmed")
+        ]
+        await running.notices.record(0, 0, 6, Planned([*notices, make_notice(6, organizer="other")]))
         claimed = {claim.notice.seq: claim for claim in await running.notices.claim(MS + 60_000, 100, 60_000)}
         outcomes = {
             1: (NoticeStatus.ACCEPTED, Sent.ACCEPTED, 204, "", None),
@@ -44,16 +46,16 @@ async def house():
         yield running
 
 
-async def listed(house, **query):
+async def listed_seqs(platform, **query):
     """Return the fact sequence numbers of the notices that match the query."""
-    response = await house.organizer.get("/v1/notices", params=query)
+    response = await platform.organizer.get("/v1/notices", params=query)
     assert response.status_code == 200, response.text
     return [int(item["fact"].split("-")[1]) for item in response.json()["items"]]
 
 
-async def test_list_has_only_the_organizers_notices_newest_first(house):
-    assert await listed(house) == [5, 4, 3, 2, 1]
-    other = house.client(await house.new_key("read", organizer="other"))
+async def test_list_has_only_the_organizers_notices_newest_first(platform):
+    assert await listed_seqs(platform) == [5, 4, 3, 2, 1]
+    other = platform.client(await platform.new_key("read", organizer="other"))
     assert len((await other.get("/v1/notices")).json()["items"]) == 1
 
 
@@ -68,8 +70,8 @@ async def test_list_has_only_the_organizers_notices_newest_first(house):
         ({"since": "2030-03-17T17:46:43Z", "until": "2030-03-17T17:46:45Z"}, [4, 3]),
     ],
 )  # fmt: skip
-async def test_each_filter_returns_the_matching_notices(house, query, expected):
-    assert await listed(house, **query) == expected
+async def test_each_filter_returns_the_matching_notices(platform, query, expected):
+    assert await listed_seqs(platform, **query) == expected
 
 
 @pytest.mark.parametrize(
@@ -80,58 +82,62 @@ async def test_each_filter_returns_the_matching_notices(house, query, expected):
         {"limit": "0"}, {"who": "me"}, {"cursor": "AAAA"},
     ],
 )  # fmt: skip
-async def test_invalid_filter_returns_400_naming_the_parameter(house, query):
-    response = await house.organizer.get("/v1/notices", params=query)
+async def test_invalid_filter_returns_400_naming_the_parameter(platform, query):
+    response = await platform.organizer.get("/v1/notices", params=query)
     assert response.status_code == 400
     if "cursor" not in query:
         assert response.json()["errors"][0]["field"] == f"query:{next(iter(query))}"
 
 
-async def test_cursor_pages_through_notices_and_is_bound_to_its_filter(house):
+async def test_cursor_pages_through_notices_and_is_bound_to_its_filter(platform):
     fact_ids: list[str] = []
     cursor: str | None = ""
     while cursor is not None:
         query = {"limit": "2"} | ({"cursor": cursor} if cursor else {})
-        page = (await house.organizer.get("/v1/notices", params=query)).json()
+        page = (await platform.organizer.get("/v1/notices", params=query)).json()
         fact_ids += [item["fact"] for item in page["items"]]
         cursor = page["next_cursor"]
         if cursor is not None:
-            mismatched = await house.organizer.get("/v1/notices", params={"cursor": cursor, "status": "dead"})
+            mismatched = await platform.organizer.get(
+                "/v1/notices", params={"cursor": cursor, "status": "dead"}
+            )
             assert mismatched.json()["type"].endswith("bad_cursor")
     assert fact_ids == ["0-5", "0-4", "0-3", "0-2", "0-1"]
 
 
-async def test_ping_notice_has_no_fact(house):
-    ping = replace(a_notice(1), id="ntc_" + "7" * 32, partition=ACTION_PARTITION, kind="ping")
-    await house.notices.record(0, 6, 6, Planned([ping]))
-    body = (await house.organizer.get(f"/v1/notices/{ping.id}")).json()
+async def test_ping_notice_has_no_fact(platform):
+    ping = replace(make_notice(1), id="ntc_" + "7" * 32, partition=ACTION_PARTITION, kind="ping")
+    await platform.notices.record(0, 6, 6, Planned([ping]))
+    body = (await platform.organizer.get(f"/v1/notices/{ping.id}")).json()
     assert (body["notice"]["fact"], body["notice"]["kind"]) == (None, "ping")
 
 
-async def test_notice_shows_its_attempts_but_not_its_recipient(house):
-    dead = (await house.organizer.get(f"/v1/notices/{a_notice(3).id}")).json()
+async def test_notice_shows_its_attempts_but_not_its_recipient(platform):
+    dead = (await platform.organizer.get(f"/v1/notices/{make_notice(3).id}")).json()
     assert dead["notice"]["status"] == "dead"
     (attempt,) = dead["attempts"]
     assert (attempt["code"], attempt["latency_ms"], attempt["excerpt"]) == (500, 250, "<b>oops</b>")
     assert attempt["outcome"] == "not_sent"
-    mail = (await house.organizer.get(f"/v1/notices/{a_notice(5, channel='email').id}")).text
+    mail = (await platform.organizer.get(f"/v1/notices/{make_notice(5, channel='email').id}")).text
     assert "hash-of-an-address" not in mail
-    for unknown in ("ntc_1", "ntc_" + "0" * 32, a_notice(6, organizer="other").id):
-        assert (await house.organizer.get(f"/v1/notices/{unknown}")).status_code == 404
+    for unknown in ("ntc_1", "ntc_" + "0" * 32, make_notice(6, organizer="other").id):
+        assert (await platform.organizer.get(f"/v1/notices/{unknown}")).status_code == 404
 
 
 @pytest.mark.parametrize(
     "body",
     [
-        {"ids": [a_notice(1).id]}, {"endpoint": ENDPOINT}, {"statuses": ["dead"]},
+        {"ids": [make_notice(1).id]}, {"endpoint": ENDPOINT}, {"statuses": ["dead"]},
         {"since": "2030-03-17T17:46:43Z", "until": "2030-03-17T17:46:45Z", "endpoint": ENDPOINT},
     ],
 )  # fmt: skip
-async def test_retried_replay_request_queues_one_admin_action(house, body):
+async def test_retried_replay_request_queues_one_admin_action(platform, body):
     headers = {"idempotency-key": "again"}
-    responses = [await house.organizer.post("/v1/notices/replays", json=body, headers=headers) for _ in "ab"]
+    responses = [
+        await platform.organizer.post("/v1/notices/replays", json=body, headers=headers) for _ in "ab"
+    ]
     assert [response.status_code for response in responses] == [200, 200]
-    (action,) = await house.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(0, 10)
     assert action.kind is AdminActionKind.REPLAY
     assert action.wanted.organizer == action.organizer == "acme"
     assert action.wanted.ids == tuple(body.get("ids", ()))
@@ -145,21 +151,23 @@ async def test_retried_replay_request_queues_one_admin_action(house, body):
     [
         ({"event": EVENT}, {"dead"}), ({"since": "2030-03-17T17:46:43Z"}, {"dead"}),
         ({"event": EVENT, "statuses": ["accepted"]}, {"accepted"}), ({"endpoint": ENDPOINT}, set()),
-        ({"ids": [a_notice(1).id]}, set()),
+        ({"ids": [make_notice(1).id]}, set()),
     ],
 )  # fmt: skip
-async def test_replay_by_event_or_time_defaults_to_dead_notices(house, body, statuses):
+async def test_replay_by_event_or_time_defaults_to_dead_notices(platform, body, statuses):
     """The default prevents accidentally resending everything."""
-    assert (await house.organizer.post("/v1/notices/replays", json=body)).status_code == 200
-    (action,) = await house.notification_settings.actions(0, 10)
+    assert (await platform.organizer.post("/v1/notices/replays", json=body)).status_code == 200
+    (action,) = await platform.notification_settings.actions(0, 10)
     assert {str(status) for status in action.wanted.statuses} == statuses
 
 
 @pytest.mark.parametrize(("send", "kind"), [(True, AdminActionKind.RELEASE), (False, AdminActionKind.DROP)])
-async def test_release_queues_an_action_to_send_or_drop_held_notices(house, send, kind):
-    response = await house.organizer.post("/v1/notices/releases", json={"endpoint": ENDPOINT, "send": send})
+async def test_release_queues_an_action_to_send_or_drop_held_notices(platform, send, kind):
+    response = await platform.organizer.post(
+        "/v1/notices/releases", json={"endpoint": ENDPOINT, "send": send}
+    )
     assert response.status_code == 200
-    (action,) = await house.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(0, 10)
     assert (action.kind, action.wanted.target) == (kind, ENDPOINT)
 
 
@@ -171,15 +179,15 @@ async def test_release_queues_an_action_to_send_or_drop_held_notices(house, send
         ({"ids": ["ntc_" + "0" * 32] * 1_001}, "/ids"), ({"everything": True}, "/everything"),
     ],
 )  # fmt: skip
-async def test_empty_or_invalid_selection_is_rejected_and_queues_nothing(house, body, field):
+async def test_empty_or_invalid_selection_is_rejected_and_queues_nothing(platform, body, field):
     for path in ("replays", "releases"):
-        response = await house.organizer.post(f"/v1/notices/{path}", json=body)
+        response = await platform.organizer.post(f"/v1/notices/{path}", json=body)
         assert response.status_code == 422
         assert response.json()["errors"][0]["field"] == field
-    assert await house.notification_settings.actions(0, 10) == []
+    assert await platform.notification_settings.actions(0, 10) == []
 
 
-async def test_read_only_key_cannot_replay_or_release(house):
-    reader = house.client(await house.new_key("read"))
+async def test_read_only_key_cannot_replay_or_release(platform):
+    reader = platform.client(await platform.new_key("read"))
     for path in ("/v1/notices/replays", "/v1/notices/releases"):
         assert (await reader.post(path, json={"statuses": ["dead"]})).status_code == 403

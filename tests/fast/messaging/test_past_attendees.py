@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import person
-from tests.support.messaging.office import NOW, an_office
+from tests.support.messaging.office import NOW, message_harness
+from tests.support.platform import person
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
@@ -14,12 +14,12 @@ FORM = {"form": {"questions": [NEWS]}, "pools": [{"key": "main", "capacity": 9}]
 WORDS = {"en": {"subject": "New: {{ title }}", "text": "Hello {{ name }}, come to {{ title }}: {{ link }}"}}
 
 
-async def two_earlier_events(office):
+async def create_earlier_events(office):
     """Create two earlier events, and return their ids.
 
     Bob consents at the first and declines at the second.
     """
-    house, events = office.house, []
+    platform, events = office.platform, []
     years = {
         "2029": {"Ada": True, "Bob": True, "Eve": False, "Kim": True},
         "2030": {"Ada": True, "Bob": False},
@@ -27,54 +27,54 @@ async def two_earlier_events(office):
     for year, people in years.items():
         times = {"starts_at": f"{year}-05-01T10:00", "ends_at": f"{year}-05-01T18:00"}
         title = {"default": "en", "values": {"en": f"Party {year}"}}
-        event = await house.open_event(**FORM, **times, slug=f"y{year}", title=title)
+        event = await platform.open_event(**FORM, **times, slug=f"y{year}", title=title)
         for name, agrees in people.items():
-            response = await house.register(event, person(name, answers={"news": agrees}))
+            response = await platform.register(event, person(name, answers={"news": agrees}))
             assert response.status_code == 201, response.text
         events.append(event)
     return events
 
 
 async def test_only_consenting_unregistered_people_get_the_message_until_they_unsubscribe():
-    async with an_office() as office:
-        house, earlier = office.house, await two_earlier_events(office)
+    async with message_harness() as office:
+        platform, earlier = office.platform, await create_earlier_events(office)
         await office.register("Kim")
         path = f"/v1/events/{office.event}/earlier-people"
-        audience = (await house.organizer.get(f"{path}?events={','.join(earlier)}")).json()
+        audience = (await platform.organizer.get(f"{path}?events={','.join(earlier)}")).json()
         assert [event["id"] for event in audience["events"]] == earlier[::-1]
         assert (audience["people"], audience["complete"]) == (1, True)
         created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        sent = await office.ended(created["message"]["id"])
+        sent = await office.wait_until_ended(created["message"]["id"])
         assert (sent["message"]["status"], sent["message"]["people"]) == ("sent", 1)
-        mails = office.told()
+        mails = office.received_texts()
         assert mails.keys() == {"ada"}
         assert "come to Party: http" in mails["ada"] and f"/e/{office.event}" in mails["ada"]
         assert "you agreed to it when you registered for Party 2030" in mails["ada"]
         link = next(word for word in mails["ada"].split() if "/u/acme/message/" in word)
         one_click = {"content-type": "application/x-www-form-urlencoded"}
-        stopped = await house.public.post(
+        stopped = await platform.public.post(
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click
         )
         assert stopped.status_code == 200
         again = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        assert (await office.ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
+        assert (await office.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
 
 
 async def test_only_other_events_with_a_consent_question_can_be_selected():
-    async with an_office(sending=False) as office:
-        without_consent_question = await office.house.open_event(slug="silent")
+    async with message_harness(sending=False) as office:
+        without_consent_question = await office.platform.open_event(slug="silent")
         for event_id in (without_consent_question, office.event, "evt_" + "0" * 32):
             refused = await office.write(422, earlier=[event_id])
             assert refused["errors"][0]["field"] == "/earlier/0"
             path = f"/v1/events/{office.event}/earlier-people?events={event_id}"
-            uncounted = await office.house.organizer.get(path)
+            uncounted = await office.platform.organizer.get(path)
             assert uncounted.status_code == 400
             assert uncounted.json()["errors"][0]["field"] == "query:events"
 
 
 async def test_template_syntax_in_the_event_title_does_not_break_sending():
     """The event's texts are substituted before the message is rendered for each person."""
-    async with an_office(title="{{ name }} {% if %}") as office:
-        earlier = await two_earlier_events(office)
+    async with message_harness(title="{{ name }} {% if %}") as office:
+        earlier = await create_earlier_events(office)
         created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        assert (await office.ended(created["message"]["id"]))["deliveries"]["delivered"] == 2
+        assert (await office.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2

@@ -15,4 +15,4 @@ def test_unpaid_addon_mail_calls_the_ticket_valid_only_if_it_is_confirmed(kind, 
     addon = Ticket(2, "std", 4000, "EUR", addon=AddOn(1, 1, AddOnStatus.HELD))
     order = registration(status, seats=(Ticket(1, "std", 9000, "EUR"), addon))
     mail = rendered(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
-    assert ("Your ticket stays valid" in mail.seen) == (status is RegistrationStatus.CONFIRMED)
+    assert ("Your ticket stays valid" in mail.visible_text) == (status is RegistrationStatus.CONFIRMED)

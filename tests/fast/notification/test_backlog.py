@@ -13,17 +13,17 @@ from veltrix.notification.metrics import BacklogGauges, NoMetrics
 from veltrix.ports.notification.notices import Notice, Planned
 
 
-class Counted(MemoryNotices):
+class CountingNotices(MemoryNotices):
     """A notice store that counts calls to `held()`."""
 
-    looked = 0
+    held_queries = 0
 
     async def held(self) -> int:
-        self.looked += 1
+        self.held_queries += 1
         return await super().held()
 
 
-class Told(NoMetrics):
+class RecordingMetrics(NoMetrics):
     """Metrics that record the reported number of held notices."""
 
     held: int | None = None
@@ -35,10 +35,10 @@ class Told(NoMetrics):
 @pytest.mark.parametrize("held", [False, True])
 async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> None:
     """The query scans every notice ever sent and blocks requests meanwhile."""
-    notices, metrics = Counted(clock=ManualClock()), Told()
+    notices, metrics = CountingNotices(clock=ManualClock()), RecordingMetrics()
     notice = Notice("ntc_1", "org_1", "evt_1", 0, 1, "confirmed", "reg_1", "p", "spool", "key_1", NOW_MS)
     await notices.record(0, 0, 1, Planned([notice]))
     if held:
         await notices.hold(0, 1)
     await BacklogGauges(notices, notices, ManualClock(), metrics).update(NOW_MS, None)
-    assert (metrics.held, notices.looked) == (held, held)
+    assert (metrics.held, notices.held_queries) == (held, held)

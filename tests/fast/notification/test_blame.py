@@ -6,11 +6,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.notification.provider import a_provider
-from tests.support.notification.smtp import plain
+from tests.support.notification.provider import create_mail_provider
+from tests.support.notification.smtp import plain_mail
 from veltrix.adapters.smtp.answers import Answer, refusal
 
-OF_THE_ACCOUNT = [
+ACCOUNT_REJECTIONS = [
     "554 5.7.1 <ada@example.org>: Relay access denied",
     "454 4.7.1 <ada@example.org>: Relay access denied",
     "550 5.7.1 <ada@example.org>... Relaying denied",
@@ -39,7 +39,7 @@ OF_THE_ACCOUNT = [
     "451 4.3.0 Mail server temporarily rejected message",
     "554 Kontingent erschöpft",
 ]
-OF_ONE_MAIL = [
+SINGLE_MAIL_REJECTIONS = [
     "550 5.1.1 <eve@evil.test>: Recipient address rejected: mx said: 554 Relay access denied",
     "550 5.7.1 <relay access denied>: Recipient address rejected: Access denied",
     "552 5.2.2 The email account that you tried to reach is over quota",
@@ -57,13 +57,13 @@ both_steps = pytest.mark.parametrize("step", ["RCPT", "content"])
 @pytest.mark.parametrize(
     ("step", "reply"),
     [
-        *((step, reply) for reply in OF_THE_ACCOUNT for step in ("RCPT", "content")),
+        *((step, reply) for reply in ACCOUNT_REJECTIONS for step in ("RCPT", "content")),
         ("content", "554 5.2.2 mailbox full; STOREDRV.Submission.Exception:QuotaExceededException"),
     ],
 )
 async def test_all_mails_wait_while_the_account_is_at_fault(step, reply):
     """The outage lasts longer than the mails' retry schedule."""
-    provider = await a_provider(step, lambda _: reply)
+    provider = await create_mail_provider(step, lambda _: reply)
     await provider.register(4)
     await provider.wait(20, step_s=5 * 3600)
     assert (await provider.statuses(), await provider.is_paused()) == ({"pending": 4}, True)
@@ -73,9 +73,9 @@ async def test_all_mails_wait_while_the_account_is_at_fault(step, reply):
 
 
 @both_steps
-@pytest.mark.parametrize("reply", OF_ONE_MAIL)
+@pytest.mark.parametrize("reply", SINGLE_MAIL_REJECTIONS)
 async def test_single_rejections_refuse_those_mails_without_pausing_the_account(step, reply):
-    provider = await a_provider(step, lambda number: reply if number % 2 else "")
+    provider = await create_mail_provider(step, lambda number: reply if number % 2 else "")
     await provider.register(9)
     await provider.wait(3, step_s=150)
     assert (await provider.statuses(), await provider.is_paused()) == ({"accepted": 5, "refused": 4}, False)
@@ -85,7 +85,7 @@ async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
     """The provider's per-minute limit resets after the rejection, and new mail exhausts it again before
     the retry.
     """
-    provider = await a_provider("RCPT", lambda number: "" if number else "550 5.7.1 no")
+    provider = await create_mail_provider("RCPT", lambda number: "" if number else "550 5.7.1 no")
     await provider.register(4)
     await provider.wait(5, step_s=10)
     provider.reply = lambda _: ""
@@ -95,7 +95,7 @@ async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
 
 async def test_only_queued_mail_is_retried_for_a_day_and_then_refused():
     """Without other mails, a bad mail cannot be distinguished from a daily sending limit."""
-    provider = await a_provider("content", lambda _: "554 5.2.0 no")
+    provider = await create_mail_provider("content", lambda _: "554 5.2.0 no")
     await provider.register(1)
     await provider.wait(6 * 24, step_s=600)
     assert (await provider.statuses(), await provider.is_paused()) == ({"pending": 1}, False)
@@ -104,7 +104,7 @@ async def test_only_queued_mail_is_retried_for_a_day_and_then_refused():
 
 
 async def test_consecutive_bad_addresses_do_not_pause_the_account_permanently():
-    provider = await a_provider("RCPT", lambda number: "550 5.7.1 no" if number < 3 else "")
+    provider = await create_mail_provider("RCPT", lambda number: "550 5.7.1 no" if number < 3 else "")
     for count in (3, 1, 1, 1):
         await provider.register(count)
         await provider.wait(12, step_s=600)
@@ -119,7 +119,7 @@ async def test_a_rolling_limit_loses_no_mail(gap_s, processes):
     def reply(_: int) -> str:
         return "554 5.2.0 no" if provider.accepted_within(3600) >= 5 else ""
 
-    provider = await a_provider("content", reply, processes)
+    provider = await create_mail_provider("content", reply, processes)
     for _ in range(30):
         await provider.register(1)
         await provider.wait(gap_s // 10, step_s=10)
@@ -129,5 +129,5 @@ async def test_a_rolling_limit_loses_no_mail(gap_s, processes):
 
 @pytest.mark.parametrize("text", ["5.1.1 sender@example.org is unknown", "no such user", "5.1.10 null MX"])
 def test_unknown_mailbox_bounces_immediately(text):
-    attempt = refusal("RCPT", Answer(550, text.encode()), plain(recipient="sender@example.org"))
+    attempt = refusal("RCPT", Answer(550, text.encode()), plain_mail(recipient="sender@example.org"))
     assert (attempt.bounced, attempt.ambiguous) == (True, False)

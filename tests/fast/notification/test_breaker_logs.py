@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from tests.support.manual_clock import ManualClock
-from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
+from tests.support.notification.webhooks import DOWN, OK, WebhookHarness, endpoint
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
@@ -18,21 +18,21 @@ from veltrix.ports.notification.notices import Notice
 GONE = Attempt(Sent.REFUSED, "410 Gone", code=410, gone=True)
 
 
-async def a_webhook() -> Notice:
+async def create_webhook_notice() -> Notice:
     """Return a webhook notice for endpoint `ep_1`."""
-    stage = await WebhookStage.build(lambda post: OK, endpoint())
+    stage = await WebhookHarness.build(lambda post: OK, endpoint())
     await stage.register(1)
     [hook] = await stage.hooks()
     return hook.notice
 
 
-def said(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]:
+def breaker_log_lines(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]:
     """Return the level, message and detail of each log line about a target."""
     return [(line["level"], line["message"], line.get("detail", "")) for line in lines if "target" in line]
 
 
 async def test_each_breaker_transition_is_logged_once_across_workers():
-    hook, store, clock = await a_webhook(), MemoryNotices(), ManualClock()
+    hook, store, clock = await create_webhook_notice(), MemoryNotices(), ManualClock()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     with captured() as lines:
         for _ in range(limits.BREAKER_FAILURES):
@@ -40,17 +40,20 @@ async def test_each_breaker_transition_is_logged_once_across_workers():
                 breakers.record(hook, DOWN, 0.1)
         for breakers in workers:
             await breakers.flush()
-        assert said(lines) == [("warning", "breaker_opened", "connection refused")]
+        assert breaker_log_lines(lines) == [("warning", "breaker_opened", "connection refused")]
         for _ in range(2):
             for breakers in workers:
                 breakers.record(hook, OK, 0.1)
                 await breakers.flush()
         workers[1].record(hook, GONE, 0.1)
         await workers[1].flush()
-    assert said(lines)[1:] == [("info", "breaker_closed", ""), ("warning", "endpoint_disabled", "410 Gone")]
+    assert breaker_log_lines(lines)[1:] == [
+        ("info", "breaker_closed", ""),
+        ("warning", "endpoint_disabled", "410 Gone"),
+    ]
 
 
-class Slow(MemoryNotices):
+class InterleavingNotices(MemoryNotices):
     """A notice store that calls `meanwhile` once during the next write of a target."""
 
     meanwhile: Callable[[], None] | None = None
@@ -63,8 +66,8 @@ class Slow(MemoryNotices):
 
 
 async def test_attempt_recorded_during_a_flush_is_stored_by_the_next_flush():
-    hook = await a_webhook()
-    store = Slow()
+    hook = await create_webhook_notice()
+    store = InterleavingNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
     store.meanwhile = lambda: breakers.record(hook, GONE, 0.1)
     breakers.record(hook, DOWN, 0.1)

@@ -6,17 +6,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.notification.provider import a_provider
+from tests.support.notification.provider import create_mail_provider
 from veltrix.domain.limits import DAY_MS
 from veltrix.domain.mail.budget import MailBudget, compacted
 from veltrix.domain.mail.spec import Priority
 
 
-def most_within(times_ms: list[int], period_ms: int) -> int:
+def max_in_window(times_ms: list[int], period_ms: int) -> int:
     return max(sum(start <= at_ms <= start + period_ms for at_ms in times_ms) for start in times_ms)
 
 
-def send(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int]:
+def send_times_ms(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int]:
     """Return the send times of mails that are each sent as soon as the budget allows."""
     usage, times_ms, now_ms = [], [], 0
     for gap_ms in gaps_ms:
@@ -31,9 +31,9 @@ def send(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int
     st.lists(st.sampled_from([0, 300, 20_000, 900_000, DAY_MS // 3]), min_size=1, max_size=70),
 )
 def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
-    times_ms = send(MailBudget(*period_limits), Priority.TICKET, gaps_ms)
+    times_ms = send_times_ms(MailBudget(*period_limits), Priority.TICKET, gaps_ms)
     for period_ms, limit in zip((60_000, 3_600_000, DAY_MS), period_limits, strict=True):
-        assert most_within(times_ms, period_ms) <= limit
+        assert max_in_window(times_ms, period_ms) <= limit
 
 
 @pytest.mark.parametrize(
@@ -42,23 +42,23 @@ def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
 )
 def test_forecast_matches_the_actual_send_time_within_two_percent(budget):
     assert budget.due_ms([], Priority.BULK, 0, 619) == pytest.approx(
-        send(budget, Priority.BULK, [0] * 620)[-1], 0.02
+        send_times_ms(budget, Priority.BULK, [0] * 620)[-1], 0.02
     )
 
 
 async def test_processes_share_the_budget_and_use_all_of_it():
     """The claim count shows that the whole queue is not reclaimed whenever one more mail may be sent."""
-    provider = await a_provider("RCPT", lambda _: "", 2, budget=MailBudget(per_minute=5))
+    provider = await create_mail_provider("RCPT", lambda _: "", 2, budget=MailBudget(per_minute=5))
     await provider.register(100)
     await provider.wait(20 * 35, step_s=2)
     assert await provider.statuses() == {"accepted": 100}
-    assert most_within(provider.accepted_ms, 60_000) == 5
+    assert max_in_window(provider.accepted_ms, 60_000) == 5
     claims = sum(entry.fence // 2 for entry in provider.notices._entries.values())
     assert claims < 600
 
 
 async def test_unsent_mails_use_no_budget():
-    provider = await a_provider("RCPT", lambda _: "421 4.3.2 later", budget=MailBudget(per_day=3))
+    provider = await create_mail_provider("RCPT", lambda _: "421 4.3.2 later", budget=MailBudget(per_day=3))
     await provider.register(6)
     await provider.wait(10, step_s=60)
     provider.reply = lambda number: "550 5.1.1 unknown" if number < 2 else ""

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from tests.support.notification.stage import Stage
-from tests.support.notification.webhooks import Poster
+from tests.support.notification.stage import NotificationHarness
+from tests.support.notification.webhooks import ScriptedPoster
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
@@ -65,7 +65,7 @@ class SmsSender:
 
 
 async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
-    stage, gateway = await Stage().begin(), Gateway()
+    stage, gateway = await NotificationHarness().begin(), Gateway()
     event = await stage.event()
     ada = await stage.register(event, "Ada", answers={"phone": "+49301234"})
     bob = await stage.register(event, "Bob")
@@ -81,14 +81,14 @@ async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
 
 async def test_a_new_channel_has_retries_and_a_circuit_breaker():
     store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), Gateway(down=True)
-    stage = await Stage(notices=store).begin()
+    stage = await NotificationHarness(notices=store).begin()
     event = await stage.event()
     people = limits.BREAKER_FAILURES + 2
     for number in range(people):
         await stage.register(event, f"P{number}", answers={"phone": f"+4930{number}"})
     await stage.publish()
     parts = stage.parts(
-        NotificationStores(settings, store, store, Poster(lambda post: DOWN), b"s" * 32),
+        NotificationStores(settings, store, store, ScriptedPoster(lambda post: DOWN), b"s" * 32),
         more=lambda loader: {"sms": SmsSender(gateway, loader)},
     )
     await parts.run()

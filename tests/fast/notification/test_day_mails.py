@@ -15,7 +15,7 @@ from datetime import UTC, datetime, timedelta
 import icalendar
 import pytest
 
-from tests.support.notification.stage import NOW_MS, Stage, event_spec, person_of, text
+from tests.support.notification.stage import NOW_MS, NotificationHarness, event_spec, person_of, text
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -63,15 +63,15 @@ def times(days):
     return f"{start:%Y-%m-%dT%H:%M}", f"{start + timedelta(hours=2):%Y-%m-%dT%H:%M}"
 
 
-async def a_course(offsets=(10, 17, 24, 31), **changes):
-    stage = await Stage().begin()
+async def create_course(offsets=(10, 17, 24, 31), **changes):
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    categories = (
+    ticket_types = (
         TicketType("std", text("Course"), ("all",), 10_000),
         TicketType("free", text("Guest"), ("all",)),
         TicketType("cheap", text("Reduced"), ("all",), 6_000),
     )
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=categories, **changes)
+    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=ticket_types, **changes)
     days = [Day(f"day-{number}", *times(offset)) for number, offset in enumerate(offsets, 1)]
     return stage, await stage.event(spec.with_days(days))
 
@@ -91,7 +91,7 @@ async def new_mails(stage):
     return mails
 
 
-async def reminders(stage, event, until_day):
+async def run_reminders_until(stage, event, until_day):
     """Advance the clock hourly, and return a (day sent, event day) pair for each reminder."""
     sent = []
     while stage.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
@@ -105,7 +105,7 @@ async def reminders(stage, event, until_day):
 
 
 async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled():
-    stage, event = await a_course()
+    stage, event = await create_course()
     await stage.register(event)
     ((_, _, body, entries),) = await new_mails(stage)
     assert "4 dates" in body
@@ -126,24 +126,24 @@ async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled
 
 async def test_reminders_follow_the_days():
     """The first day gets every reminder, later days only the last reminder, and cancelled days none."""
-    stage, event = await a_course(reminders=(168, 24))
+    stage, event = await create_course(reminders=(168, 24))
     await stage.register(event)
     await stage.ask(CancelDay("day-2"), event)
     await stage.ask(MoveDay("day-3", *times(33)), event)
     await new_mails(stage)
-    assert await reminders(stage, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
+    assert await run_reminders_until(stage, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
 
 
 async def test_missed_reminder_is_skipped_and_later_ones_are_sent():
-    stage, event = await a_course()
+    stage, event = await create_course()
     await stage.register(event)
     await new_mails(stage)
     stage.clock.ms += 12 * 24 * HOUR_MS
-    assert await reminders(stage, event, 18) == [(16, 17)]
+    assert await run_reminders_until(stage, event, 18) == [(16, 17)]
 
 
 async def test_day_cancellation_is_mailed_only_to_tickets_on_its_check_in_list():
-    stage, event = await a_course(check_in_lists=(CheckInList("day-2", text("Workshop"), ("std",)),))
+    stage, event = await create_course(check_in_lists=(CheckInList("day-2", text("Workshop"), ("std",)),))
     await stage.register(event)
     await stage.register(event, "Bo", "free")
     await new_mails(stage)
@@ -153,7 +153,7 @@ async def test_day_cancellation_is_mailed_only_to_tickets_on_its_check_in_list()
 
 async def test_day_cancellation_and_refund_share_one_mail():
     """Ada's price is reduced before the notices are planned, and Bo's afterwards."""
-    stage, event = await a_course(
+    stage, event = await create_course(
         payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
     )
     ada, bo = await stage.register(event), await stage.register(event, "Bo")
@@ -176,7 +176,7 @@ async def test_day_cancellation_and_refund_share_one_mail():
 
 async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed():
     """The refund job skips expired registrations, but a late payment covers all days."""
-    stage, event = await a_course(
+    stage, event = await create_course(
         payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
     )
     ada = await stage.register(event)
@@ -194,7 +194,7 @@ async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed(
 
 async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
     """The approval assigns a new arrival number before the notices are planned."""
-    stage, event = await a_course(needs_approval=True, waitlist=Waitlist(5))
+    stage, event = await create_course(needs_approval=True, waitlist=Waitlist(5))
     for number in range(9):
         await stage.ask(Approve((await stage.register(event, f"Pupil{number}")).id), event)
     ada = await stage.register(event)
@@ -206,7 +206,7 @@ async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
     assert sum(subject.startswith("New time for one date") for subject in subjects) == 1
 
 
-async def paid(stage, event, name="Ada", tickets=1):
+async def register_and_pay(stage, event, name="Ada", tickets=1):
     registration = await stage.register(event, name, *["std"] * tickets)
     await stage.ask(RecordPayment(registration.id, person_of(name), 10_000 * tickets), event)
     return registration
@@ -229,7 +229,7 @@ async def refund_day(stage, event, key, *registrations):
 
 async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
     """Days that were over, cancelled or not yet planned at the time of purchase are not part of the price."""
-    stage, event = await a_course((10, 17, 24, 31, 38), payment=DOOR)
+    stage, event = await create_course((10, 17, 24, 31, 38), payment=DOOR)
     ada = await stage.register(event)
     await stage.ask(CancelDay("day-5"), event)
     stage.clock.ms += 19 * 24 * HOUR_MS
@@ -245,8 +245,11 @@ async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
 @pytest.mark.parametrize("tickets", [1, 2])
 @pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
 async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(actor, tickets):
-    stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
-    ada, bo = await paid(stage, event, "Ada", tickets), await paid(stage, event, "Bo", tickets)
+    stage, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    ada, bo = (
+        await register_and_pay(stage, event, "Ada", tickets),
+        await register_and_pay(stage, event, "Bo", tickets),
+    )
     await refund_day(stage, event, "day-2", ada)
     view = await stage.view(event)
     preview = preview_cancellation(view, latest(stage, bo), {bo.seats[0].number}, stage.clock.ms, {})
@@ -262,8 +265,8 @@ async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(a
 
 @pytest.mark.parametrize("cancels_all", [False, True])
 async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(cancels_all):
-    stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
-    ada = await paid(stage, event, tickets=2)
+    stage, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    ada = await register_and_pay(stage, event, tickets=2)
     await new_mails(stage)
     await stage.ask(CancelDay("day-2", refund=True), event)
     await stage.ask(Cancel(ada.id, None if cancels_all else ada.seats[0].number), event)
@@ -276,7 +279,7 @@ async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(
 @pytest.mark.parametrize("steps", [HALF_BACK, ()])
 @pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
 async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(moves, steps, paid_minor):
-    stage, event = await a_course(payment=DOOR, refund_steps=steps, returning=True)
+    stage, event = await create_course(payment=DOOR, refund_steps=steps, returning=True)
     ada, bo = await stage.register(event, "Ada"), await stage.register(event, "Bo")
     for registration, name in (ada, "Ada"), (bo, "Bo"):
         await stage.ask(RecordPayment(registration.id, person_of(name), paid_minor), event)
@@ -294,7 +297,7 @@ async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_sam
 
 
 async def test_a_mail_names_the_next_day_with_its_own_hours():
-    stage, event = await a_course(payment=DOOR)
+    stage, event = await create_course(payment=DOOR)
     ada = await stage.register(event)
     await stage.ask(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
     await new_mails(stage)
@@ -304,7 +307,7 @@ async def test_a_mail_names_the_next_day_with_its_own_hours():
 
 
 async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
-    stage, event = await a_course(payment=TRANSFER, needs_approval=True)
+    stage, event = await create_course(payment=TRANSFER, needs_approval=True)
     ada = await stage.register(event)
     await stage.ask(Approve(ada.id), event)
     await new_mails(stage)
@@ -318,14 +321,14 @@ async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
 @pytest.mark.parametrize(("after_deadline_ms", "count"), [(-1, 1), (1, 0)])
 async def test_nobody_is_asked_to_pay_by_a_time_that_has_passed(after_deadline_ms, count):
     """After an outage, the mail can be written before the reservation has expired."""
-    stage, event = await a_course(payment=PaymentTerms(online=OnlinePayment()))
+    stage, event = await create_course(payment=PaymentTerms(online=OnlinePayment()))
     ada = await stage.register(event)
     stage.clock.ms = ada.hold_deadline_ms + after_deadline_ms
     assert len(await new_mails(stage)) == count
 
 
 async def test_day_refund_still_applies_after_changing_ticket_type():
-    stage, event = await a_course(payment=DOOR)
+    stage, event = await create_course(payment=DOOR)
     ada = await stage.register(event)
     await refund_day(stage, event, "day-2", ada)
     for category in "free", "std":
@@ -335,8 +338,8 @@ async def test_day_refund_still_applies_after_changing_ticket_type():
 
 async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee():
     """One of four evenings took place."""
-    stage, event = await a_course(payment=TRANSFER)
-    ada = await paid(stage, event)
+    stage, event = await create_course(payment=TRANSFER)
+    ada = await register_and_pay(stage, event)
     await new_mails(stage)
     stage.clock.ms += 12 * 24 * HOUR_MS
     await stage.ask(CancelEvent(), event)
@@ -346,8 +349,10 @@ async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee()
 
 
 async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_later_mails():
-    stage, event = await a_course(payment=TRANSFER, refund_steps=(RefundStep(24 * 30, 50),), returning=True)
-    ada = await paid(stage, event)
+    stage, event = await create_course(
+        payment=TRANSFER, refund_steps=(RefundStep(24 * 30, 50),), returning=True
+    )
+    ada = await register_and_pay(stage, event)
     await refund_day(stage, event, "day-2", ada)
     await new_mails(stage)
     await stage.ask(CancelDay("day-3"), event)
@@ -360,7 +365,7 @@ async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_lat
 
 
 async def test_a_confirmation_has_only_the_days_that_were_bought():
-    stage, event = await a_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
+    stage, event = await create_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
     stage.clock.ms += 12 * 24 * HOUR_MS
     await stage.register(event, "Bo", "free")
     ((_, _, body, entries),) = await new_mails(stage)
@@ -370,7 +375,7 @@ async def test_a_confirmation_has_only_the_days_that_were_bought():
 
 async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
     link = "https://meet.example.org/room"
-    stage, event = await a_course(payment=DOOR, join_url=link)
+    stage, event = await create_course(payment=DOOR, join_url=link)
     ada = await stage.register(event)
     ((_, _, body, entries),) = await new_mails(stage)
     assert link not in body + str([dict(entry) for entry in entries])
@@ -386,7 +391,7 @@ async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
 
 
 async def test_a_missed_reminder_is_not_published():
-    stage, event = await a_course()
+    stage, event = await create_course()
     published = []
     for days in 12, 4.9:
         stage.clock.ms += round(days * 24 * HOUR_MS)
@@ -398,7 +403,7 @@ async def test_a_missed_reminder_is_not_published():
 @pytest.mark.parametrize(("early_ms", "mail_works"), [(60_000, True), (24 * HOUR_MS, False)])
 async def test_two_reminders_never_arrive_together(early_ms, mail_works):
     """Either the first reminder is decided a minute before the second, or its mail is delayed until then."""
-    stage, event = await a_course((10, 11), reminders=(48, 24))
+    stage, event = await create_course((10, 11), reminders=(48, 24))
     await stage.register(event)
     await new_mails(stage)
     stage.clock.ms = int((TODAY + timedelta(9)).timestamp()) * 1000 - early_ms
@@ -411,7 +416,7 @@ async def test_two_reminders_never_arrive_together(early_ms, mail_works):
 
 @pytest.mark.parametrize(("count", "instruction"), [(8, "open each"), (12, "import the")])
 async def test_mails_about_several_days_explain_their_calendar_files(count, instruction):
-    stage, event = await a_course(range(10, 10 + count))
+    stage, event = await create_course(range(10, 10 + count))
     registration = await stage.register(event)
     ((*_, body, added),) = await new_mails(stage)
     assert f"To add the dates to your calendar, {instruction}" in body
@@ -425,7 +430,7 @@ async def test_mails_about_several_days_explain_their_calendar_files(count, inst
 
 
 async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
-    stage, event = await a_course()
+    stage, event = await create_course()
     spec = (await stage.ledger.event(event)).event.spec
     kinds = (
         TicketType("crew", text("Crew"), ("all",), valid_days=()),
@@ -452,7 +457,7 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
     await set_programme("18:10")
     ((name, subject, _, (moved,)),) = await new_mails(stage)
     assert (name, subject.partition(":")[0]) == ("Ada", "New time or place")
-    assert await reminders(stage, event, 17) == [(16, 17)]
+    assert await run_reminders_until(stage, event, 17) == [(16, 17)]
     await set_programme("18:10", closed=(2,))
     await stage.ask(Cancel(ada.id, 3), event, actor=Actor.SYSTEM)
     ((_, _, body, (ended,)),) = await new_mails(stage)
@@ -466,7 +471,7 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
 
 async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     """Bo's slots belong to different tickets, so they do not count as overlapping."""
-    stage, event = await a_course((10, 17))
+    stage, event = await create_course((10, 17))
     spec = (await stage.view(event)).spec
     categories = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
 
@@ -494,7 +499,7 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
 
 async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     """The confirmation mail is rendered after the day was cancelled."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,))
@@ -508,7 +513,7 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
 
 async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelled():
     """The refund leaves nothing to pay, but must not confirm the order."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), 3_000, valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,), payment=TRANSFER)
@@ -524,7 +529,7 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
 
 
 async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 1),), categories=tickets, waitlist=Waitlist(5))

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.manual_clock import ManualClock
-from tests.support.notification.mails import opened
-from tests.support.notification.stage import Dice, Stage, event_spec
+from tests.support.notification.mails import parse_mail
+from tests.support.notification.stage import NotificationHarness, SeededRandomBytes, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, CancelEvent, ChangeEvent, ExpireHold, Move
@@ -28,7 +28,7 @@ from veltrix.ports.notification.channel import Attempt, Mail, Sent
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Planned
 
 
-class Meters:
+class RecordingMeters:
     def __init__(self) -> None:
         self.outcomes: list[str] = []
         self.delays_s: list[float] = []
@@ -49,11 +49,11 @@ class Meters:
 
 @pytest.fixture
 async def stage():
-    return await Stage().begin()
+    return await NotificationHarness().begin()
 
 
 async def test_mail_is_sent_in_the_recipients_language_and_measured(stage):
-    meters = Meters()
+    meters = RecordingMeters()
     event = await stage.event()
     jo = await stage.register(event, "Jo", locale="de")
     await stage.publish()
@@ -62,9 +62,9 @@ async def test_mail_is_sent_in_the_recipients_language_and_measured(stage):
     [mail] = stage.mails()
     assert mail.recipient == "jo@example.org"
     assert mail.sender == "no-reply@tickets.example"
-    parsed = opened(mail.content)
+    parsed = parse_mail(mail.content)
     assert parsed.message["subject"] == "Sie sind angemeldet: Herbsttagung & Messe"
-    notice, status, attempts, _ = await stage.only(jo)
+    notice, status, attempts, _ = await stage.only_notice(jo)
     assert (notice.id, status, attempts) == (mail.notice, NoticeStatus.ACCEPTED, 1)
     assert meters.outcomes == ["accepted"]
     assert meters.delays_s == [1.5]
@@ -90,14 +90,14 @@ async def test_many_notices_are_sent_once_in_throttled_batches(stage):
 
 @pytest.mark.parametrize("sent", [Sent.NOT_SENT, Sent.UNKNOWN])
 async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage, sent):
-    meters = Meters()
+    meters = RecordingMeters()
     stage.mailbox.script(sent)
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
     parts = stage.parts(metrics=meters)
     await parts.run()
-    _, status, attempts, _ = await stage.only(ada)
+    _, status, attempts, _ = await stage.only_notice(ada)
     expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
     stage.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
@@ -107,7 +107,7 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage
     await parts.dispatch()
     first, second = stage.mailbox.tries
     assert first == second
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
     assert meters.outcomes == [str(sent), "accepted"]
 
 
@@ -119,7 +119,7 @@ async def test_refused_mail_is_not_retried(stage):
     await parts.run()
     stage.clock.ms += 10**9
     await parts.dispatch()
-    _, status, attempts, detail = await stage.only(ada)
+    _, status, attempts, detail = await stage.only_notice(ada)
     assert (status, attempts, detail) == (NoticeStatus.REFUSED, 1, "RCPT: 550 5.1.1")
 
 
@@ -133,14 +133,14 @@ async def test_notice_is_dead_after_the_last_attempt(stage):
         for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
             stage.clock.ms += 2 * round(max(limits.MAIL_RETRY_S) * 1000)
             await parts.dispatch()
-    _, status, attempts, detail = await stage.only(ada)
+    _, status, attempts, detail = await stage.only_notice(ada)
     assert (status, attempts) == (NoticeStatus.DEAD, limits.MAIL_ATTEMPTS_MAX)
     assert detail.startswith(f"gave up after {limits.MAIL_ATTEMPTS_MAX} attempts")
     assert [line["level"] for line in lines if line.get("status") == "dead"] == ["warning"]
 
 
 def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
-    dice = Dice()
+    dice = SeededRandomBytes()
     for attempt in range(1, limits.MAIL_ATTEMPTS_MAX):
         planned_ms = limits.MAIL_RETRY_S[attempt] * 1000
         delays_ms = {delay_ms(attempt, dice) for _ in range(50)}
@@ -163,7 +163,7 @@ async def test_notice_is_reclaimed_after_its_lease_expires(stage):
     stage.clock.ms += 60_000
     await parts.dispatch()
     assert len(stage.mails()) == 1
-    assert (await stage.only(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
+    assert (await stage.only_notice(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
 
 
 async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
@@ -174,7 +174,7 @@ async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
         await stage.notices.claim(stage.clock.ms, 10, 1)
         stage.clock.ms += 1
     await stage.parts().dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.DEAD
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.DEAD
     assert stage.mails() == []
 
 
@@ -185,7 +185,7 @@ async def test_notice_to_an_erased_person_is_suppressed(stage):
     await parts.plan()
     await stage.vault.destroy([ada.box.key_id])
     await parts.dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.SUPPRESSED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
     assert stage.mails() == []
 
 
@@ -195,7 +195,7 @@ async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(
     parts = stage.parts()
     await parts.plan()
     await parts.dispatch()
-    _, status, _, detail = await stage.only(ada)
+    _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail, stage.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
 
 
@@ -209,8 +209,8 @@ async def test_undecryptable_payload_fails_only_its_own_notice(stage):
     await parts.plan()
     bad.box.sealed = b"\x01" + b"garbage" * 9
     await parts.dispatch()
-    assert (await stage.only(ada))[1] is (await stage.only(bob))[1] is NoticeStatus.ACCEPTED
-    _, status, _, detail = await stage.only(bad)
+    assert (await stage.only_notice(ada))[1] is (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+    _, status, _, detail = await stage.only_notice(bad)
     assert status is NoticeStatus.DEAD
     assert "does not open" in detail
 
@@ -237,8 +237,12 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
     parts.dispatcher.channels.senders["email"].renderer = FailingRenderer()
     with captured() as lines:
         await parts.run()
-    assert (await stage.only(ada))[1:] == (NoticeStatus.DEAD, 0, "no mail can be written: ZeroDivisionError")
-    assert (await stage.only(bob))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1:] == (
+        NoticeStatus.DEAD,
+        0,
+        "no mail can be written: ZeroDivisionError",
+    )
+    assert (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
     assert "rendering_failed" in [line["message"] for line in lines]
 
 
@@ -254,7 +258,9 @@ async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledg
     await stage.parts().dispatch()
     from_ledger = {mail.notice: mail.content for mail in stage.mails()}
     assert len(from_ledger) == 94
-    second_stage = await Stage(ledger=stage.ledger, vault=stage.vault, clock=stage.clock).begin()
+    second_stage = await NotificationHarness(
+        ledger=stage.ledger, vault=stage.vault, clock=stage.clock
+    ).begin()
     await second_stage.parts().run()
     assert {mail.notice: mail.content for mail in second_stage.mails()} == from_ledger
 
@@ -265,7 +271,7 @@ async def test_mail_shows_the_events_current_venue(stage):
     await stage.ask(ChangeEvent(event_spec(venue=event_spec().title), 2), event)
     await stage.publish()
     await stage.parts().run()
-    assert "18:00\r\nAutumn Conference & Fair" in opened(stage.mails()[0].content).text
+    assert "18:00\r\nAutumn Conference & Fair" in parse_mail(stage.mails()[0].content).text
 
 
 async def test_every_registrant_gets_the_event_cancellation_mail(stage):
@@ -279,7 +285,7 @@ async def test_every_registrant_gets_the_event_cancellation_mail(stage):
     await stage.publish()
     await parts.plan()
     await stage.parts().dispatch()
-    mails = {mail.recipient: opened(mail.content) for mail in stage.mails()[2:]}
+    mails = {mail.recipient: parse_mail(mail.content) for mail in stage.mails()[2:]}
     assert set(mails) == {"ada@example.org", "bob@example.org"}
     for parsed in mails.values():
         assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
@@ -315,13 +321,13 @@ async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first
     await stage.publish()
     await stage.parts().run()
     sent_kinds = [
-        [kind for kind, _, status in await stage.of(registration) if status is NoticeStatus.ACCEPTED]
+        [kind for kind, _, status in await stage.notices_of(registration) if status is NoticeStatus.ACCEPTED]
         for registration in (early, late)
     ]
     assert sent_kinds == [["held", "expired"], ["held", "event_cancelled"]]
 
 
-class Slow(MemoryMailbox):
+class BlockingMailbox(MemoryMailbox):
     """A mailbox whose `send` blocks until `release` is set."""
 
     def __init__(self) -> None:
@@ -336,14 +342,14 @@ class Slow(MemoryMailbox):
 
 
 async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
-    stage.mailbox = Slow()
+    stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
     await parts.dispatcher.step()
     await stage.mailbox.begun.wait()
-    notice, *_ = await stage.only(ada)
+    notice, *_ = await stage.only_notice(ada)
     forgetting = asyncio.create_task(parts.dispatcher.forget([notice.id]))
     await asyncio.sleep(0)
     assert not forgetting.done()
@@ -357,7 +363,7 @@ async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(st
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
-    notice, *_ = await stage.only(ada)
+    notice, *_ = await stage.only_notice(ada)
     original_keys, reads = stage.vault.keys, list[int]()
 
     async def keys(key_ids):
@@ -374,7 +380,7 @@ async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(st
 
 
 async def test_stop_waits_for_the_in_flight_mail(stage):
-    stage.mailbox = Slow()
+    stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
@@ -385,12 +391,12 @@ async def test_stop_waits_for_the_in_flight_mail(stage):
     await asyncio.sleep(0)
     stage.mailbox.word.set()
     await asyncio.wait_for(task, 5)
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
 async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.DRAIN_MAX_S", 0.01)
-    stage.mailbox = Slow()
+    stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
@@ -399,11 +405,11 @@ async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkey
     await stage.mailbox.begun.wait()
     parts.dispatcher.stop()
     await asyncio.wait_for(task, 5)
-    _, status, _, detail = await stage.only(ada)
+    _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail) == (NoticeStatus.UNKNOWN, "stopped while it was being sent")
 
 
-class Raising(MemoryMailbox):
+class RaisingMailbox(MemoryMailbox):
     """A mailbox that violates the channel contract by raising an error."""
 
     async def send(self, mail: Mail) -> Attempt:
@@ -411,16 +417,16 @@ class Raising(MemoryMailbox):
 
 
 async def test_a_channel_that_raises_leaves_the_outcome_unknown(stage):
-    stage.mailbox = Raising()
+    stage.mailbox = RaisingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
     with captured() as lines:
         await stage.parts().run()
-    assert (await stage.only(ada))[1] is NoticeStatus.UNKNOWN
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.UNKNOWN
     assert "channel_failed" in [line["message"] for line in lines]
 
 
-class Forgetful(MemoryNotices):
+class FlakyNotices(MemoryNotices):
     """A notice store whose first `finish` call fails."""
 
     fails = 1
@@ -433,7 +439,7 @@ class Forgetful(MemoryNotices):
 
 
 async def test_result_survives_a_store_failure_without_resending():
-    stage = await Stage(notices=Forgetful()).begin()
+    stage = await NotificationHarness(notices=FlakyNotices()).begin()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
@@ -443,7 +449,7 @@ async def test_result_survives_a_store_failure_without_resending():
     with pytest.raises(Unavailable):
         await parts.dispatcher.flush()
     await parts.dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
     assert isinstance(stage.mailbox, MemoryMailbox)
     assert len(stage.mailbox.tries) == 1
 
@@ -481,7 +487,7 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
 
 
 async def test_in_flight_limit_also_limits_claims(stage):
-    stage.mailbox = Slow()
+    stage.mailbox = BlockingMailbox()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 100),)))
     for number in range(50):
         await stage.register(event, f"P{number}")
@@ -515,12 +521,12 @@ async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
     with pytest.raises(Unavailable):
         await parts.dispatcher.step()
     await parts.dispatcher.flush()
-    _, status, _, detail = await stage.only(ada)
+    _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail) == (NoticeStatus.PENDING, "it could not be prepared")
     is_down = False
     stage.clock.ms += 60_000
     await parts.dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
 async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(stage, monkeypatch):
@@ -542,7 +548,7 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(st
             stage.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
     other = stage.parts()
     await other.dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
 async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, monkeypatch):
@@ -552,7 +558,7 @@ async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, m
     await stage.publish()
     await stage.parts().plan()
     cut_off, other = stage.parts(), stage.parts()
-    behind = Stage(clock=ManualClock(stage.clock.ms))
+    behind = NotificationHarness(clock=ManualClock(stage.clock.ms))
     other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
 
     async def unavailable_facts(partition, after_seq, limit):
@@ -566,7 +572,7 @@ async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, m
             await cut_off.dispatcher.step()
         await cut_off.dispatcher.flush()
         await other.dispatch()
-    assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
 async def test_process_with_a_fast_clock_does_not_steal_leased_notices(stage):
@@ -585,7 +591,7 @@ async def test_process_with_a_fast_clock_does_not_steal_leased_notices(stage):
 
 
 async def test_notice_counts_are_reported_once_per_gauge_interval(stage):
-    meters = Meters()
+    meters = RecordingMeters()
     event = await stage.event()
     await stage.register(event)
     await stage.publish()
@@ -606,7 +612,7 @@ def test_every_notice_reaches_a_final_status_despite_failures_and_crashes(data):
 
 async def dispatch_at_random(data: st.DataObject) -> None:
     """Dispatch with random send outcomes and crashes, and check each notice's final status."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     mailbox = stage.mailbox
     assert isinstance(mailbox, MemoryMailbox)
     event = await stage.event(event_spec(pools=(PoolSpec("main", 50),)))
@@ -622,14 +628,14 @@ async def dispatch_at_random(data: st.DataObject) -> None:
             await parts.dispatch()
         stage.clock.ms += 60_001 + 2 * round(max(limits.MAIL_RETRY_S) * 1000)
     for registration in people:
-        notice, status, _, _ = await stage.only(registration)
+        notice, status, _, _ = await stage.only_notice(registration)
         assert status in (NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD)
         tries = sum(mail.notice == notice.id for mail in mailbox.tries)
         assert tries <= 2 * limits.MAIL_ATTEMPTS_MAX
         if status is NoticeStatus.ACCEPTED:
             assert notice.id in mailbox.sent
     assert {mail.notice for mail in mailbox.tries} == {
-        (await stage.only(registration))[0].id for registration in people
+        (await stage.only_notice(registration))[0].id for registration in people
     }
 
 
@@ -638,21 +644,21 @@ async def test_confirmation_is_sent_before_a_later_cancellation(stage):
     await stage.ask(Cancel(ada.id), ada.event)
     await stage.publish()
     await stage.parts().run()
-    subjects = [opened(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
+    subjects = [parse_mail(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
     assert subjects == ["You are registered", "Order cancelled"]
 
 
-class Gated(MemoryMailbox):
+class GatedMailbox(MemoryMailbox):
     """A mailbox that counts sends and blocks them until `gate` is set."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.middleware = asyncio.Event()
-        self.asked = 0
+        self.gate = asyncio.Event()
+        self.send_calls = 0
 
     async def send(self, mail: Mail) -> Attempt:
-        self.asked += 1
-        await self.middleware.wait()
+        self.send_calls += 1
+        await self.gate.wait()
         return await super().send(mail)
 
 
@@ -661,7 +667,7 @@ async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
 
     The running send must count for the new claim.
     """
-    stage.mailbox = mailbox = Gated()
+    stage.mailbox = mailbox = GatedMailbox()
     await stage.register(await stage.event(), "Jo")
     await stage.publish()
     parts = stage.parts()
@@ -671,14 +677,14 @@ async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
     stage.clock.ms += 120_000
     await parts.dispatcher.step()
     await asyncio.sleep(0)
-    mailbox.middleware.set()
+    mailbox.gate.set()
     await parts.dispatch()
-    assert mailbox.asked == 1
+    assert mailbox.send_calls == 1
     counts = await stage.notices.counts()
     assert {status: count for status, count in counts.items() if count} == {NoticeStatus.ACCEPTED: 1}
 
 
-class Busy(MemoryNotices):
+class SlowClaimNotices(MemoryNotices):
     """A notice store that delays its first successful claim, so that another notice can arrive meanwhile."""
 
     def __init__(self) -> None:
@@ -695,8 +701,8 @@ class Busy(MemoryNotices):
 
 async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(monkeypatch):
     monkeypatch.setattr(limits, "NOTICE_POLL_S", 60.0)
-    store, mailbox = Busy(), MemoryMailbox()
-    stage = await Stage(notices=store, mailbox=mailbox).begin()
+    store, mailbox = SlowClaimNotices(), MemoryMailbox()
+    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await stage.event()
     parts = stage.parts()
     task = asyncio.create_task(parts.dispatcher.run())
@@ -719,5 +725,5 @@ async def test_notice_to_a_person_without_an_address_is_suppressed(stage):
     parts = stage.parts()
     await parts.plan()
     await parts.dispatch()
-    assert (await stage.only(guest))[1] is NoticeStatus.SUPPRESSED
+    assert (await stage.only_notice(guest))[1] is NoticeStatus.SUPPRESSED
     assert stage.mails() == []

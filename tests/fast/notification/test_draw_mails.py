@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.notification.mails import event, mail_text, opened, registration
+from tests.support.notification.mails import event, mail_text, parse_mail, registration
 from tests.support.notification.stage import (
     NOW_MS,
     SIGNER,
-    Stage,
+    NotificationHarness,
     address_of,
     event_spec,
     person_of,
@@ -51,9 +51,9 @@ ONLINE = PaymentTerms(online=OnlinePayment(30))
 TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", 14))
 
 
-async def a_draw(**changes):
+async def create_draw(**changes):
     """Return a test environment and the id of an event with a draw for one seat."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(limits.NEWEST_RULES))
     spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(10), **changes})
     pools = tuple(PoolSpec(pool.key, 1) for pool in spec.pools)
@@ -66,7 +66,7 @@ async def enter(stage, event_id, name):
     return entry
 
 
-async def draw(stage, event_id):
+async def run_draw(stage, event_id):
     """Run the draw, and return the registrations in the order in which they were decided."""
     stage.clock.ms = max(stage.clock.ms, DRAW.closes_ms)
     facts = []
@@ -80,20 +80,20 @@ async def new_mails(stage):
     before = len(stage.mails())
     await stage.publish()
     await stage.parts().run()
-    mails = [opened(mail.content) for mail in stage.mails()[before:]]
+    mails = [parse_mail(mail.content) for mail in stage.mails()[before:]]
     return [f"{mail.message['subject']}\n{mail.text}" for mail in mails]
 
 
-async def change(stage, event_id, **changes):
+async def change_event(stage, event_id, **changes):
     current = await stage.view(event_id)
     await stage.ask(ChangeEvent(replace(current.spec, **changes), current.version), event_id)
 
 
 async def test_an_unverified_address_gets_only_the_request_to_confirm():
     """The address may belong to a stranger, so the mail also omits what was typed in the form."""
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     ada = await stage.register(event_id)
-    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
     await stage.ask(CancelEvent(), event_id)
     [request] = await new_mails(stage)
     assert f"?code={SIGNER.mail_code(ada.id, ada.holder, ada.person)}" in request
@@ -101,7 +101,7 @@ async def test_an_unverified_address_gets_only_the_request_to_confirm():
 
 
 async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_one_is_notified():
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     entry = await enter(stage, event_id, "Ada")
     await new_mails(stage)
     for name in "Bo", "Cy":
@@ -111,7 +111,7 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
             event_id,
         )
         await new_mails(stage)
-    mails = [opened(mail.content) for mail in stage.mails()[2:]]
+    mails = [parse_mail(mail.content) for mail in stage.mails()[2:]]
     ada, bo, cy = sorted(mails, key=lambda mail: mail.message["to"].addresses[0].addr_spec)
     assert address_of("Ada") in ada.message["to"]
     assert "once the new address is confirmed" in " ".join(ada.text.split()) and "/r/" not in ada.text
@@ -119,7 +119,7 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
 
 
 async def test_the_receipt_has_entry_id_and_commitment():
-    stage, event_id = await a_draw(payment=TRANSFER)
+    stage, event_id = await create_draw(payment=TRANSFER)
     entry_id = protocol.entry_id((await enter(stage, event_id, "Ada")).id)
     _, receipt = await new_mails(stage)
     assert all(part in receipt for part in (entry_id, protocol.short_entry(entry_id), DRAW.commitment))
@@ -130,12 +130,12 @@ async def test_the_receipt_has_entry_id_and_commitment():
     ("payment", "expected_text"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
 )
 async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
-    stage, event_id = await a_draw(payment=payment)
+    stage, event_id = await create_draw(payment=payment)
     other_event = await stage.event(event_spec(slug="other"))
     for name in ("Ada", "Bob", "Cy"):
         await enter(stage, event_id, name)
     await new_mails(stage)
-    await draw(stage, event_id)
+    await run_draw(stage, event_id)
     await stage.register(other_event, "Eve")
     won, other = await new_mails(stage)
     assert "You won the draw" in won and "place 1 of 3" in won and expected_text in won
@@ -148,11 +148,11 @@ async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, 
 
 
 async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     for name in ("Ada", "Bob"):
         await enter(stage, event_id, name)
     await new_mails(stage)
-    winner, _ = await draw(stage, event_id)
+    winner, _ = await run_draw(stage, event_id)
     await stage.ask(Cancel(winner.id), event_id)
     stage.clock.ms += 1_000
     subjects = [mail.partition(":")[0] for mail in await new_mails(stage)]
@@ -160,25 +160,25 @@ async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
 
 
 async def test_late_entry_is_told_that_it_comes_after_the_draw():
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     stage.clock.ms = DRAW.closes_ms
     await stage.register(event_id)
-    await draw(stage, event_id)
+    await run_draw(stage, event_id)
     late, result = await new_mails(stage)
     assert "nobody in the draw can use" in " ".join(late.split()) and DRAW.commitment not in late
     assert result.startswith("You are registered")
 
 
 async def test_entrant_gets_one_mail_per_relevant_change():
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     ada = await enter(stage, event_id, "Ada")
     await new_mails(stage)
-    await change(stage, event_id, draw=replace(DRAW, payment_days=5))
+    await change_event(stage, event_id, draw=replace(DRAW, payment_days=5))
     assert await new_mails(stage) == []
-    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
     [moved] = await new_mails(stage)
     assert moved.startswith("New time for the draw")
-    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 120_000), venue=None)
+    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 120_000), venue=None)
     [changed] = await new_mails(stage)
     assert "Your entry stays" in changed and "The draw is on" in changed
     await stage.ask(Cancel(ada.id), event_id, actor=Actor.REGISTRANT)
@@ -187,7 +187,7 @@ async def test_entrant_gets_one_mail_per_relevant_change():
 
 
 async def test_cancellation_mail_to_entrants_mentions_no_refund():
-    stage, event_id = await a_draw(payment=ONLINE)
+    stage, event_id = await create_draw(payment=ONLINE)
     await enter(stage, event_id, "Ada")
     await new_mails(stage)
     await stage.ask(CancelEvent(), event_id)
@@ -205,7 +205,7 @@ def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
 async def test_results_say_that_the_beacon_was_given_up():
     """The beacon is the draw's public source of randomness. Cy enters late, so only two mails mention it."""
     commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash)
-    stage, event_id = await a_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
+    stage, event_id = await create_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
     for name in ("Ada", "Bob"):
         await enter(stage, event_id, name)
     stage.clock.ms = DRAW.closes_ms
@@ -214,7 +214,7 @@ async def test_results_say_that_the_beacon_was_given_up():
     await new_mails(stage)
     stage.clock.ms += 2 * limits.BEACON_GIVE_UP_AFTER_MS
     await stage.ask(GiveUpBeacon(), event_id)
-    await draw(stage, event_id)
+    await run_draw(stage, event_id)
     stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
     mails = [" ".join(mail.split()) for mail in await new_mails(stage)]
     assert len(mails) == 3 and sum("gave up waiting" in mail for mail in mails) == 2
@@ -223,18 +223,18 @@ async def test_results_say_that_the_beacon_was_given_up():
 
 
 async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment_details():
-    stage, event_id = await a_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
+    stage, event_id = await create_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
     await enter(stage, event_id, "Ada")
-    await draw(stage, event_id)
+    await run_draw(stage, event_id)
     await new_mails(stage)
-    await change(stage, event_id, venue=Text("en", {"en": "Church"}))
+    await change_event(stage, event_id, venue=Text("en", {"en": "Church"}))
     (mail,) = await new_mails(stage)
     assert "New place: Church Instead of School" in " ".join(mail.split()) and "Please transfer" in mail
 
 
 @pytest.mark.parametrize("reason", Reason)
 async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
-    stage, event_id = await a_draw()
+    stage, event_id = await create_draw()
     removed, _ = await enter(stage, event_id, "Ada"), await enter(stage, event_id, "Bob")
     earlier, stores = len(await new_mails(stage)), stores_of(stage.notices)
     for name in "Ada", "Bob", "Cyd":
@@ -242,7 +242,7 @@ async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
         await stores.notification_settings.suppress([Suppression("org_1", address, "*", reason, NOW_MS)])
     await stage.register(event_id, "Cyd")
     await stage.ask(Cancel(removed.id), event_id)
-    await draw(stage, event_id)
+    await run_draw(stage, event_id)
     await stage.publish()
     await stage.parts(stores).run()
     recipients = sorted(mail.recipient for mail in stage.mails()[earlier:])

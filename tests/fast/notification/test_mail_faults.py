@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.notification.mail_faults import in_time, mailing
+from tests.support.notification.mail_faults import mailing, run_retries
 from tests.support.notification.mail_server import MailServer
 from tests.support.notification.stage import SIGNER, NoPoster, address_of
 from veltrix.adapters.memory import MemoryNotices
@@ -25,7 +25,7 @@ async def test_unknown_mailbox_suppresses_later_notices():
         ada = await stage.register(event)
         await stage.publish()
         await parts.run()
-        assert (await stage.only(ada))[1] is NoticeStatus.REFUSED
+        assert (await stage.only_notice(ada))[1] is NoticeStatus.REFUSED
         await stage.ask(Cancel(ada.id), event)
         await stage.publish()
         await parts.run()
@@ -45,12 +45,12 @@ async def test_full_mailbox_or_policy_rejection_does_not_suppress_later_notices(
         ada = await stage.register(event)
         await stage.publish()
         await parts.run()
-        await in_time(stage, parts, days=8)  # without other mail, only time shows that the account works
+        await run_retries(stage, parts, days=8)  # without other mail, only time shows that the account works
         server.answers.clear()
         await stage.ask(Move(ada.id, 1, "stu"), event)
         await stage.publish()
         await parts.plan()
-        await in_time(stage, parts)
+        await run_retries(stage, parts)
         rows = await stage.notices.of_registration(ada.id)
         assert [status for _, status, _, _ in rows] == [NoticeStatus.REFUSED, NoticeStatus.ACCEPTED]
 
@@ -69,8 +69,8 @@ async def test_unknown_outcome_is_not_retried_in_hold_mode():
         await stage.publish()
         await parts.run()
         server.drop = ""
-        await in_time(stage, parts)
-        _, status, attempts, _ = await stage.only(ada)
+        await run_retries(stage, parts)
+        _, status, attempts, _ = await stage.only_notice(ada)
         assert (status, attempts, len(server.accepted)) == (NoticeStatus.UNKNOWN, 1, 1)
 
 
@@ -86,6 +86,6 @@ async def test_suppression_added_after_planning_still_applies():
             [Suppression("org_1", address, "*", Reason.MANUAL, stage.clock.ms)]
         )
         await parts.dispatch()
-        assert (await stage.only(ada))[1] is NoticeStatus.SUPPRESSED
-        assert (await stage.only(bob))[1] is NoticeStatus.ACCEPTED
+        assert (await stage.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
+        assert (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
         assert [mail[1] for mail in server.accepted] == [["bob@example.org"]]

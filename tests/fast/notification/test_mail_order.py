@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.notification.stage import ORGANIZER, Stage
+from tests.support.notification.stage import ORGANIZER, NotificationHarness
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Cancel
@@ -16,7 +16,7 @@ from veltrix.ports.notification.channel import Attempt, Mail, Sent
 from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
 
-class Greylisting(MemoryMailbox):
+class GreylistingMailbox(MemoryMailbox):
     """A mailbox that defers the first mail."""
 
     has_deferred = False
@@ -29,7 +29,7 @@ class Greylisting(MemoryMailbox):
 
 
 async def test_a_cancellation_waits_for_the_deferred_confirmation():
-    stage = await Stage(mailbox=Greylisting()).begin()
+    stage = await NotificationHarness(mailbox=GreylistingMailbox()).begin()
     event = await stage.event()
     registration = await stage.register(event)
     await stage.ask(Cancel(registration.id), event)
@@ -45,7 +45,7 @@ async def test_a_cancellation_waits_for_the_deferred_confirmation():
 
 
 async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     event, parts = await stage.event(), stage.parts()
     cancelled, kept = await stage.register(event), await stage.register(event, "Bo")
     await stage.publish()
@@ -66,7 +66,7 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
 
 async def direct_mail_before_its_predecessor_is_planned():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
-    stage, actions = await Stage().begin(), MemoryNotificationSettings()
+    stage, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
     parts = stage.parts(NotificationStores(actions, stage.notices, stage.notices, None, b"k" * 32))
     registration = await stage.register(await stage.event())
     stage.clock.ms += 1_000
@@ -78,7 +78,7 @@ async def direct_mail_before_its_predecessor_is_planned():
     return stage, parts
 
 
-async def is_waiting(stage: Stage) -> bool:
+async def is_waiting(stage: NotificationHarness) -> bool:
     [direct] = await stage.notices.search(Wanted(kind=NoticeKind.LETTER), None, 2)
     return direct.status is NoticeStatus.PENDING
 

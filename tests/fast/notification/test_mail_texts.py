@@ -47,7 +47,7 @@ ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
 WITH_GUEST = registration(seats=(SEATS[0], GUEST_SEAT))
 LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, 1)}"
-TICKETS = [SIGNER.ticket(EVENT, seat.number, seat.holder) for seat in SEATS]
+TICKETS = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEATS]
 
 
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
@@ -59,24 +59,24 @@ def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
     when = "Freitag, 1. Oktober, 10:00 bis 18:00 Uhr" if german else "Friday 1 October, 10:00 to 18:00"
     assert title in parsed.message["subject"]
     assert parsed.message["content-language"] == ("de" if german else "en")
-    for body in (parsed.text, parsed.seen.replace("\u00a0", " ")):
+    for body in (parsed.text, parsed.visible_text.replace("\u00a0", " ")):
         assert title in body
         assert when in body
         assert ("Alte Brauerei" if german else "Old Brewery") in body
         assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", body)
-    assert "http" not in parsed.seen
+    assert "http" not in parsed.visible_text
     if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # it went to somebody without a link
         assert LINK in parsed.text
         code = f"?code={SIGNER.mail_code(REGISTRATION, 1, 'a' * 32)}" if kind is NoticeKind.UNVERIFIED else ""
         assert parsed.links[0] == LINK + code
         assert "https://tickets.example/tickets" in parsed.text
         if kind is not NoticeKind.TICKETS:
-            assert parsed.links[1:] == ([unsubscribing(parsed)] if spec_of(kind).category else [])
+            assert parsed.links[1:] == ([unsubscribe_url(parsed)] if spec_of(kind).category else [])
     else:
         assert "/r/" not in parsed.text + parsed.html
 
 
-def unsubscribing(parsed: ParsedMail) -> str:
+def unsubscribe_url(parsed: ParsedMail) -> str:
     """Check the one-click unsubscribe headers (RFC 8058), and return their URL."""
     assert parsed.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     url = parsed.message["list-unsubscribe"]
@@ -94,7 +94,7 @@ def test_only_optional_mails_have_unsubscribe_headers(kind):
         # Whoever asked for their tickets may choose there whether they get reminders.
         assert ("/u/" in parsed.text + parsed.html) == (kind is NoticeKind.TICKETS)
         return
-    url = unsubscribing(parsed)
+    url = unsubscribe_url(parsed)
     assert url in parsed.text
     assert url in parsed.html
     address = SIGNER.read_choice(url.rpartition("/")[2], "org_1", spec_of(kind).category)
@@ -136,8 +136,10 @@ def test_confirmation_has_tickets_prices_total_and_calendar_invitation():
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, person))
     assert parsed.message["subject"] == "You are registered: Autumn Conference & Fair"
-    assert ("€49.00" in parsed.text, "€49.00" in parsed.seen) == (False, True), "only HTML has columns"
-    for body in (parsed.text, parsed.seen):
+    assert ("€49.00" in parsed.text, "€49.00" in parsed.visible_text) == (False, True), (
+        "only HTML has columns"
+    )
+    for body in (parsed.text, parsed.visible_text):
         for expected in ("Standard", "€49", "Student", "€19.50", "Grace Hopper"):
             assert expected in body
         assert "€68.50" in body
@@ -230,7 +232,7 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
     mail_event = event(series=OfSeries("srs_1"))
     parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event))
     assert day in parsed.message["subject"]
-    for body in (parsed.text, parsed.seen):
+    for body in (parsed.text, parsed.visible_text):
         lead = " ".join(body.replace("\u00a0", " ").split())
         assert re.match(r"\w+,? \S+ \w+", day)[0] in lead
         assert other_dates_text in lead
@@ -255,7 +257,7 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
         date_match = re.search(r"\((.+)\)$", parsed.message["subject"])
         assert date_match is not None
         assert day in re.findall(r"\d+", date_match[1])
-        for body in (parsed.text, parsed.seen):
+        for body in (parsed.text, parsed.visible_text):
             assert date_match[1] in " ".join(body.replace("\u00a0", " ").split())
 
 
@@ -276,22 +278,25 @@ def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, e
     assert (expected in body, unexpected in body) == (True, False)
 
 
-def said(kind, about=None, person=ADA, **changes):
+def series_mail_text(kind, order=None, person=ADA, **changes):
     """Return the text of a mail about a series date, with whitespace collapsed."""
     mail_event = event(series=OfSeries("srs_1"), **changes)
-    return " ".join(rendered(notice_data(kind, person, about, of=mail_event)).text.split())
+    return " ".join(rendered(notice_data(kind, person, order, of=mail_event)).text.split())
 
 
 def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
     """The visit is returned only if the date was cancelled in time."""
     visit, return_text = PassVisit("vis_1", "reg_card"), "visit returns to your pass"
-    assert "If you’ve paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
-    assert "with your pass" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
+    assert "If you’ve paid" not in series_mail_text(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
+    assert "with your pass" in series_mail_text(NoticeKind.EVENT_CHANGED, registration(visit=visit))
     cancelled = [
         registration(RegistrationStatus.CANCELLED, visit=variant)
         for variant in (visit, replace(visit, spent=True))
     ]
-    assert [return_text in said(NoticeKind.CANCELLED, variant) for variant in cancelled] == [True, False]
+    assert [return_text in series_mail_text(NoticeKind.CANCELLED, variant) for variant in cancelled] == [
+        True,
+        False,
+    ]
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CANCELLED, NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED])
@@ -305,14 +310,14 @@ def test_mails_do_not_mention_a_pass_that_was_transferred(kind):
 
 def test_moved_or_cancelled_date_mail_offers_rebooking_or_a_refund():
     for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):
-        assert re.search("switch to another date.* refund", said(kind))
+        assert re.search("switch to another date.* refund", series_mail_text(kind))
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])
 def test_rebooking_mail_names_the_replaced_date(kind):
     """No separate mail is sent about the replaced date."""
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "replaces the one on Friday 24 September, 10:00." in said(kind, person=moved)
+    assert "replaces the one on Friday 24 September, 10:00." in series_mail_text(kind, person=moved)
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
@@ -320,10 +325,10 @@ def test_reminder_for_a_booking_does_not_ask_for_a_single_dates_price(method):
     """The booking's page has the total and reference. A single replacement date is paid separately."""
     terms = PaymentTerms(transfer=BankTransfer("Acme", "DE02120300000000202051", days=7), at_door=True)
     order = registration(booking="bok_1", payment=Payment(method))
-    body = said(NoticeKind.REMINDER, order, payment=terms)
+    body = series_mail_text(NoticeKind.REMINDER, order, payment=terms)
     assert ("68.50" in body, "Reference" in body, "for all dates" in body) == (False, False, True)
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "68.50" in said(NoticeKind.REMINDER, order, moved, payment=terms)
+    assert "68.50" in series_mail_text(NoticeKind.REMINDER, order, moved, payment=terms)
 
 
 def test_expiry_mail_for_a_booking_mentions_the_other_dates():
@@ -338,7 +343,10 @@ def test_expiry_mail_for_a_booking_mentions_the_other_dates():
 
 def test_cancellation_mail_in_a_booking_says_that_it_covers_only_one_date():
     order = registration(RegistrationStatus.CANCELLED)
-    bodies = [said(NoticeKind.CANCELLED, variant) for variant in (order, replace(order, booking="bok_1"))]
+    bodies = [
+        series_mail_text(NoticeKind.CANCELLED, variant)
+        for variant in (order, replace(order, booking="bok_1"))
+    ]
     assert ["only about this date" in body for body in bodies] == [False, True]
 
 
@@ -370,7 +378,7 @@ def test_raw_mail_is_ascii_with_crlf_and_short_lines():
 
 def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
     parsed = rendered(notice_data(NoticeKind.HELD))
-    for body in (parsed.text, parsed.seen.replace("\u00a0", " ")):
+    for body in (parsed.text, parsed.visible_text.replace("\u00a0", " ")):
         assert "until 15 January, 09:15." in body
         assert "Confirm your order" in body
         assert TICKETS[0] not in body
@@ -393,8 +401,8 @@ def test_existing_hold_can_be_confirmed_after_the_event_disables_holds():
 
 def test_free_tickets_show_no_price_or_total():
     mail_event = event(categories=(TicketType("std", text("Standard"), ("main",)),))
-    seats = (Ticket(1, "std", 0, "EUR"), Ticket(2, "std", 0, "EUR"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=seats), of=mail_event))
+    tickets = (Ticket(1, "std", 0, "EUR"), Ticket(2, "std", 0, "EUR"))
+    parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=tickets), of=mail_event))
     assert "€" not in parsed.text
     assert "Total" not in parsed.text
 
@@ -404,7 +412,7 @@ def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, person, order))
     guest_code = SIGNER.ticket(EVENT, 18, 2)
-    for body in (parsed.text, parsed.seen):
+    for body in (parsed.text, parsed.visible_text):
         assert "passed on" in body
         assert guest_code not in body
         assert TICKETS[1] not in body
@@ -416,16 +424,16 @@ def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
     parsed = rendered(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
     assert SIGNER.ticket(EVENT, 18, 2) in parsed.text
     assert "Standard" not in parsed.text
-    assert "€" not in parsed.text + parsed.seen
+    assert "€" not in parsed.text + parsed.visible_text
     assert parsed.calendar is not None
     assert parsed.calendar["uid"] == f"{REGISTRATION}-18"
 
 
 def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
-    seats = (SEATS[0], replace(SEATS[1], active=False))
+    tickets = (SEATS[0], replace(SEATS[1], active=False))
     data = notice_data(
         NoticeKind.SEAT_CANCELLED,
-        about=registration(seats=seats),
+        about=registration(seats=tickets),
         fact=FactKind.REGISTRATION_SEAT_CANCELLED,
         seat=18,
     )
@@ -473,7 +481,7 @@ def test_times_are_correct_across_a_daylight_saving_change():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=night))
     when = "Sa., 30. Okt. 2027, 20:00 bis 04:00 Uhr"
     assert when in parsed.text
-    assert when in parsed.seen.replace("\u00a0", " ")
+    assert when in parsed.visible_text.replace("\u00a0", " ")
     assert parsed.calendar is not None
     assert parsed.calendar.start == datetime(2027, 10, 30, 18, tzinfo=UTC)
     assert parsed.calendar.end == datetime(2027, 10, 31, 3, tzinfo=UTC)
@@ -485,7 +493,7 @@ def test_invisible_characters_are_removed_from_every_part():
         notice_data(NoticeKind.CONFIRMED, Person("An\u00adna\u200b", "anna@example.org"), of=mail_event)
     )
     assert parsed.calendar is not None
-    parts = parsed.message["subject"], parsed.text, parsed.seen, str(parsed.calendar["summary"])
+    parts = parsed.message["subject"], parsed.text, parsed.visible_text, str(parsed.calendar["summary"])
     assert all("Donaudampfschiff" in part for part in parts)
     assert "You’re going, Anna\r\n" in parsed.text
     assert parsed.calendar["location"] == "Halle 3"
@@ -684,8 +692,8 @@ def test_an_online_event_has_its_time_zone_and_a_link():
     url = "https://meet.example.org/room/1?key=a&b"
     parsed = rendered(notice_data(NoticeKind.HELD, of=event(venue=text(url))))
     assert url in parsed.text and url in parsed.links
-    assert "10:00 to 18:00 Berlin time (UTC+2) meet.example.org" in parsed.seen
-    assert "09:15 Berlin time (UTC+1)" in parsed.seen
+    assert "10:00 to 18:00 Berlin time (UTC+2) meet.example.org" in parsed.visible_text
+    assert "09:15 Berlin time (UTC+1)" in parsed.visible_text
 
 
 def test_year_is_shown_based_on_the_notice_date_despite_the_render_cache():

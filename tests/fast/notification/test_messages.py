@@ -10,8 +10,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.support.notification.mails import notice_data, opened, rendered
-from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS, Stage, address_of, person_of
+from tests.support.notification.mails import notice_data, parse_mail, rendered
+from tests.support.notification.stage import (
+    ORGANIZER,
+    SENDER,
+    SIGNER,
+    TEXTS,
+    NotificationHarness,
+    address_of,
+    person_of,
+)
 from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.mail.kinds import NoticeKind
@@ -33,16 +41,16 @@ from veltrix.ports.notification.notices import NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Draft
 from veltrix.ports.notification.settings import Reason, Suppression
 
-WORDS = (
+MESSAGE_TEXTS = (
     MessageText("en", "News about {{ title }}", "Hello {{ name }},\n\nbring a <b>cup</b>.\n{{ link }}"),
     MessageText("de", "Neues: {{ title }}", "Hallo {{ name }}, bitte eine Tasse mitbringen."),
 )
 
 
-class Post:
+class MessageHarness:
     """A helper that queues messages for one event and collects the resulting mails."""
 
-    def __init__(self, stage: Stage, event: str) -> None:
+    def __init__(self, stage: NotificationHarness, event: str) -> None:
         self.stage, self.event = stage, event
         self.settings = MemoryNotificationSettings()
         notices: Any = stage.notices
@@ -51,7 +59,9 @@ class Post:
             self.settings, notices, self.parts.dispatcher.clock, lambda: None, ("email",), stage.ledger
         )
 
-    async def begin(self, texts: tuple[MessageText, ...] = WORDS, expires_ms: int = 0) -> int:
+    async def create_message(
+        self, texts: tuple[MessageText, ...] = MESSAGE_TEXTS, expires_ms: int = 0
+    ) -> int:
         """Store a message's texts, and return its number."""
         content = msgspec.msgpack.encode(MessageContent(texts, expires_ms))
         payload = encrypt_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
@@ -74,7 +84,7 @@ class Post:
     async def sent(self) -> dict[str, str]:
         """Send pending mails, and return their texts by recipient."""
         await self.parts.dispatch()
-        mails = [(mail.recipient, opened(mail.content).text) for mail in self.stage.mails()]
+        mails = [(mail.recipient, parse_mail(mail.content).text) for mail in self.stage.mails()]
         assert len(mails) == len(dict(mails)), "nobody gets a message twice"
         return dict(mails)
 
@@ -85,51 +95,54 @@ class Post:
 
 
 @pytest.fixture
-async def post():
-    stage = await Stage().begin()
-    return Post(stage, await stage.event())
+async def harness():
+    stage = await NotificationHarness().begin()
+    return MessageHarness(stage, await stage.event())
 
 
-async def test_each_person_gets_a_message_once_in_their_language(post):
-    ada = await post.stage.register(post.event, "Ada")
-    ada_second = await post.stage.register(post.event, "Ada")
-    bob = await post.stage.register(post.event, "Bob", locale="de-AT")
-    await post.stage.register(post.event, "Eve")
-    number = await post.begin()
-    await post.plan(number, {"Ada": ada.id, "Bob": bob.id})
-    await post.plan(number, {"Ada": ada.id, "Bob": bob.id})
-    await post.plan(number, {"Ada": ada_second.id})
-    sent = await post.sent()
+async def test_each_person_gets_a_message_once_in_their_language(harness):
+    ada = await harness.stage.register(harness.event, "Ada")
+    ada_second = await harness.stage.register(harness.event, "Ada")
+    bob = await harness.stage.register(harness.event, "Bob", locale="de-AT")
+    await harness.stage.register(harness.event, "Eve")
+    number = await harness.create_message()
+    await harness.plan(number, {"Ada": ada.id, "Bob": bob.id})
+    await harness.plan(number, {"Ada": ada.id, "Bob": bob.id})
+    await harness.plan(number, {"Ada": ada_second.id})
+    sent = await harness.sent()
     assert sent.keys() == {address_of("Ada"), address_of("Bob")}
     assert "Hello Ada,\r\n\r\nbring a <b>cup</b>." in sent[address_of("Ada")]
     assert "/r/" in sent[address_of("Ada")]
     assert "Hallo Bob, bitte eine Tasse" in sent[address_of("Bob")]
     assert all("/u/org_1/message/u1" in text for text in sent.values())
-    mail = opened(post.stage.mails()[-1].content)
+    mail = parse_mail(harness.stage.mails()[-1].content)
     assert mail.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     assert not mail.pictures
-    assert await post.statuses(number) == {NoticeStatus.ACCEPTED: 2}
+    assert await harness.statuses(number) == {NoticeStatus.ACCEPTED: 2}
 
 
-async def test_stopped_or_expired_message_is_suppressed(post):
-    ada = await post.stage.register(post.event, "Ada")
-    stopped, late = await post.begin(), await post.begin(expires_ms=post.stage.clock.ms)
+async def test_stopped_or_expired_message_is_suppressed(harness):
+    ada = await harness.stage.register(harness.event, "Ada")
+    stopped, late = (
+        await harness.create_message(),
+        await harness.create_message(expires_ms=harness.stage.clock.ms),
+    )
     for number in (stopped, late):
-        await post.plan(number, {"Ada": ada.id})
-    await post.settings.forget_payload(stopped)
-    assert await post.sent() == {}
+        await harness.plan(number, {"Ada": ada.id})
+    await harness.settings.forget_payload(stopped)
+    assert await harness.sent() == {}
     for number in (stopped, late):
-        assert await post.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
+        assert await harness.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
 
 
-async def test_unsubscribing_after_planning_suppresses_the_message(post):
-    ada = await post.stage.register(post.event, "Ada")
-    number = await post.begin()
-    await post.plan(number, {"Ada": ada.id})
+async def test_unsubscribing_after_planning_suppresses_the_message(harness):
+    ada = await harness.stage.register(harness.event, "Ada")
+    number = await harness.create_message()
+    await harness.plan(number, {"Ada": ada.id})
     address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
-    await post.settings.suppress([Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, 1)])
-    assert await post.sent() == {}
-    assert await post.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
+    await harness.settings.suppress([Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, 1)])
+    assert await harness.sent() == {}
+    assert await harness.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
 
 
 async def test_message_starts_with_the_organizers_logo_or_name():

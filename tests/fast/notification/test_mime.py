@@ -77,7 +77,7 @@ HOSTILE = [
 ]
 
 
-def header_value(rendered: str, name: str = "To") -> email.message.EmailMessage:
+def parse_header(rendered: str, name: str = "To") -> email.message.EmailMessage:
     """Parse a message with this header, so that any injected headers show up too."""
     raw = f"{name}: {rendered}\r\n\r\nbody".encode()
     return email.message_from_bytes(raw, policy=email.policy.default)
@@ -87,7 +87,7 @@ def header_value(rendered: str, name: str = "To") -> email.message.EmailMessage:
 @example(name="\r\nBcc: victim@example.org")
 def test_display_name_cannot_inject_headers_or_addresses(name):
     rendered = mime.mailbox(name, "ada@example.org")
-    message = header_value(rendered)
+    message = parse_header(rendered)
     assert message.keys() == ["To"]
     assert message.get_content().strip() == "body"
     [address] = message["To"].addresses
@@ -108,7 +108,7 @@ def test_display_name_round_trips_cleaned_and_truncated(name):
 
 @given(subject=ANY_TEXT)
 def test_subject_round_trips_and_cannot_inject_headers(subject):
-    message = header_value(mime.unstructured(subject), "Subject")
+    message = parse_header(mime.unstructured(subject), "Subject")
     assert message.keys() == ["Subject"]
     assert all(len(line) <= 76 for line in f"Subject: {mime.unstructured(subject)}".split("\r\n"))
     assert str(message["Subject"]) == mime.clean(subject)

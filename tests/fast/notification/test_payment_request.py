@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.notification.mails import opened
-from tests.support.notification.stage import Stage, address_of, event_spec, person_of
+from tests.support.notification.mails import parse_mail
+from tests.support.notification.stage import NotificationHarness, address_of, event_spec, person_of
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
@@ -28,7 +28,7 @@ DELAY_MS = limits.PAYMENT_REQUEST_DELAY_MS
 ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", 14)
 
 
-async def order(stage, event, method=PaymentMethod.ONLINE):
+async def place_order(stage, event, method=PaymentMethod.ONLINE):
     box = await stage.box(event, Person("Ada", address_of("Ada")))
     body = Register(person_of("Ada"), box, ("std",), 1, payment=method)
     [held] = await stage.ask(body, event, actor=Actor.REGISTRANT)
@@ -37,10 +37,10 @@ async def order(stage, event, method=PaymentMethod.ONLINE):
 
 async def held_order(method=PaymentMethod.ONLINE, minutes=30, rules=limits.NEWEST_RULES):
     """Return a test environment and an unpaid order in it."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(rules))
     terms = PaymentTerms(transfer=ACCOUNT, online=OnlinePayment(minutes))
-    return stage, await order(stage, await stage.event(event_spec(payment=terms)), method)
+    return stage, await place_order(stage, await stage.event(event_spec(payment=terms)), method)
 
 
 async def pay(stage, held):
@@ -54,7 +54,7 @@ async def subjects_after(stage, wait_ms):
     stage.clock.ms += wait_ms
     await stage.publish()
     await stage.parts().run()
-    return [opened(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
+    return [parse_mail(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
 
 
 @pytest.mark.parametrize(("minutes", "delay_ms"), [(30, DELAY_MS), (5, 100_000)])
@@ -100,7 +100,7 @@ async def test_one_request_covers_a_ticket_that_was_added():
     await stage.ask(AddTicket(held.id, "std"), held.event)
     assert await subjects_after(stage, 0) == []
     assert await subjects_after(stage, DELAY_MS) == ["Please pay"]
-    assert "€98" in opened(stage.mails()[0].content).text
+    assert "€98" in parse_mail(stage.mails()[0].content).text
 
 
 @pytest.mark.parametrize(
@@ -115,9 +115,9 @@ async def test_request_is_immediate_for_bank_transfers_and_under_old_rules(metho
 async def test_the_confirmation_mentions_an_earlier_order():
     stage, first = await held_order()
     await pay(stage, first)
-    await pay(stage, await order(stage, first.event))
+    await pay(stage, await place_order(stage, first.event))
     await subjects_after(stage, 0)
-    assert [len(opened(mail.content).links) for mail in stage.mails()] == [1, 2]
+    assert [len(parse_mail(mail.content).links) for mail in stage.mails()] == [1, 2]
 
 
 async def test_invariant_checks_count_the_delayed_request_as_its_facts_notice():

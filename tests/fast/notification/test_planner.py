@@ -13,7 +13,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.notification.stage import HOLDS, TERM, Stage, address_of, attendees, event_spec, person_of
+from tests.support.notification.stage import (
+    HOLDS,
+    TERM,
+    NotificationHarness,
+    address_of,
+    attendees,
+    event_spec,
+    person_of,
+)
 from veltrix.adapters.memory import MemoryLedger, MemoryNotices
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain.commands import (
@@ -52,7 +60,7 @@ async def stage(request, tmp_path):
     store = (
         MemoryNotices() if request.param == "memory" else await SqliteNotices.open(tmp_path / "notices.db")
     )
-    yield await Stage(notices=store).begin()
+    yield await NotificationHarness(notices=store).begin()
     await store.close()
 
 
@@ -69,7 +77,7 @@ async def test_each_registration_change_except_check_in_gets_one_notice(stage):
     await stage.ask(Cancel(ada.id), event)
     await stage.publish()
     await stage.parts().plan()
-    assert await stage.told(ada) == [
+    assert await stage.kinds_and_recipients(ada) == [
         ("confirmed", ADA),
         ("moved", ADA),
         ("changed", ADA),
@@ -92,9 +100,17 @@ async def test_hold_and_waitlist_changes_get_notices(stage):
     await stage.ask(ConfirmHold(eve.id), event)
     await stage.publish()
     await stage.parts().plan()
-    assert await stage.told(ada) == [("held", ADA), ("hold_extended", ADA), ("released", ADA)]
-    assert await stage.told(bob) == [("waitlisted", BOB), ("promoted_held", BOB), ("expired", BOB)]
-    assert await stage.told(eve) == [("waitlisted", EVE), ("promoted_held", EVE), ("confirmed", EVE)]
+    assert await stage.kinds_and_recipients(ada) == [("held", ADA), ("hold_extended", ADA), ("released", ADA)]
+    assert await stage.kinds_and_recipients(bob) == [
+        ("waitlisted", BOB),
+        ("promoted_held", BOB),
+        ("expired", BOB),
+    ]
+    assert await stage.kinds_and_recipients(eve) == [
+        ("waitlisted", EVE),
+        ("promoted_held", EVE),
+        ("confirmed", EVE),
+    ]
 
 
 async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
@@ -107,7 +123,7 @@ async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
     await stage.ask(Cancel(ada.id, 2), event)
     await stage.publish()
     await stage.parts().plan()
-    assert await stage.told(ada) == [
+    assert await stage.kinds_and_recipients(ada) == [
         ("held", ADA),
         ("ticket", BOB),
         ("seat_handed_over", ADA),
@@ -125,7 +141,7 @@ async def test_second_transfer_notifies_the_intermediate_holder(stage):
     await stage.transfer(ada, "Eve", 2)
     await stage.publish()
     await stage.parts().plan()
-    assert (await stage.told(ada))[3:] == [
+    assert (await stage.kinds_and_recipients(ada))[3:] == [
         ("ticket", EVE),
         ("seat_handed_over", ADA),
         ("ticket_withdrawn", BOB),
@@ -143,9 +159,12 @@ async def test_event_cancellation_notifies_only_active_registrations(stage):
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
-    assert (await stage.told(ada))[-2:] == [("event_cancelled", ADA), ("event_cancelled", BOB)]
-    assert (await stage.told(waiting))[-1] == ("event_cancelled", EVE)
-    assert (await stage.told(cancelled))[-1][0] == "cancelled"
+    assert (await stage.kinds_and_recipients(ada))[-2:] == [
+        ("event_cancelled", ADA),
+        ("event_cancelled", BOB),
+    ]
+    assert (await stage.kinds_and_recipients(waiting))[-1] == ("event_cancelled", EVE)
+    assert (await stage.kinds_and_recipients(cancelled))[-1][0] == "cancelled"
     assert await stage.notices.jobs(10) == []
 
 
@@ -161,8 +180,8 @@ async def test_time_change_notifies_existing_registrations_but_a_limit_change_do
     bob = await stage.register(event, "Bob")
     await stage.publish()
     await stage.parts().plan()
-    assert await stage.told(ada) == [("confirmed", ADA), ("event_changed", ADA)]
-    assert await stage.told(bob) == [("confirmed", BOB)]
+    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA), ("event_changed", ADA)]
+    assert await stage.kinds_and_recipients(bob) == [("confirmed", BOB)]
 
 
 async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch):
@@ -180,7 +199,10 @@ async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch
     assert job.after_arrival == registrations[1].arrival
     await stage.parts().plan()
     for registration in registrations:
-        assert [kind for kind, _ in await stage.told(registration)] == ["confirmed", "event_cancelled"]
+        assert [kind for kind, _ in await stage.kinds_and_recipients(registration)] == [
+            "confirmed",
+            "event_cancelled",
+        ]
 
 
 async def test_erasure_suppresses_pending_notices_but_not_later_registrations(stage):
@@ -196,12 +218,12 @@ async def test_erasure_suppresses_pending_notices_but_not_later_registrations(st
     second_registration = await stage.register(event, "Ada")
     await stage.publish()
     await parts.run()
-    assert await stage.of(ada) == [
+    assert await stage.notices_of(ada) == [
         ("confirmed", ADA, NoticeStatus.ACCEPTED),
         ("moved", ADA, NoticeStatus.SUPPRESSED),
     ]
-    assert await stage.of(bob) == [("confirmed", BOB, NoticeStatus.ACCEPTED)]
-    assert await stage.of(second_registration) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
+    assert await stage.notices_of(bob) == [("confirmed", BOB, NoticeStatus.ACCEPTED)]
+    assert await stage.notices_of(second_registration) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
     assert sorted(mail.recipient for mail in stage.mails()) == ["ada@example.org", "bob@example.org"]
 
 
@@ -229,7 +251,7 @@ async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_on
     [moved] = stage.mails()
     assert moved.recipient == address_of("Ada")
     assert b"Gina" not in moved.content
-    assert [kind for kind, _ in await stage.told(ada)] == ["confirmed", "moved"]
+    assert [kind for kind, _ in await stage.kinds_and_recipients(ada)] == ["confirmed", "moved"]
 
 
 @pytest.mark.parametrize("is_transferred", [False, True])
@@ -261,7 +283,7 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_
     assert b"Gina" in mails[address_of("Ada")]
 
 
-class ForgetsOnce:
+class FlakyMailbox:
     """A mailbox whose first `forget` call fails."""
 
     def __init__(self, mailbox) -> None:
@@ -284,7 +306,7 @@ async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(
     await stage.parts().run()
     [mail] = stage.mails()
     mailbox = stage.mailbox
-    stage.mailbox = ForgetsOnce(mailbox)
+    stage.mailbox = FlakyMailbox(mailbox)
     facts = await stage.ask(ErasePerson(ADA), event)
     await stage.publish()
     parts = stage.parts()
@@ -303,27 +325,27 @@ async def test_unpublished_facts_are_not_planned(stage):
     ada = await stage.register(event, "Ada")
     parts = stage.parts()
     await parts.plan()
-    assert await stage.told(ada) == []
+    assert await stage.kinds_and_recipients(ada) == []
     await stage.publish()
     await parts.plan()
-    assert await stage.told(ada) == [("confirmed", ADA)]
+    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
 async def test_notices_lost_in_a_failover_are_planned_again():
-    stage = await Stage(notices=MemoryNotices()).begin()
+    stage = await NotificationHarness(notices=MemoryNotices()).begin()
     ada = await stage.register(await stage.event(), "Ada")
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
-    assert await stage.told(ada) == [("confirmed", ADA)]
+    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
     vars(stage.notices).update(vars(MemoryNotices()))
-    assert await stage.told(ada) == []
+    assert await stage.kinds_and_recipients(ada) == []
     parts.planner.sweep()
     await parts.plan()
-    assert await stage.told(ada) == [("confirmed", ADA)]
+    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
-class Counting(MemoryLedger):
+class CountingLedger(MemoryLedger):
     """A ledger that counts reads of facts."""
 
     reads = 0
@@ -334,8 +356,8 @@ class Counting(MemoryLedger):
 
 
 async def test_ledger_is_read_only_after_a_gap_in_the_feed():
-    ledger = Counting()
-    stage = await Stage(ledger=ledger).begin()
+    ledger = CountingLedger()
+    stage = await NotificationHarness(ledger=ledger).begin()
     parts = stage.parts()
     event = await stage.event()
     first = await stage.register(event, "Ada")
@@ -354,7 +376,7 @@ async def test_ledger_is_read_only_after_a_gap_in_the_feed():
         pass
     assert ledger.reads > reads
     for registration in (first, second, third, fourth):
-        assert [kind for kind, _ in await stage.told(registration)] == ["confirmed"]
+        assert [kind for kind, _ in await stage.kinds_and_recipients(registration)] == ["confirmed"]
 
 
 async def test_running_planner_is_woken_by_the_feed(stage):
@@ -367,12 +389,12 @@ async def test_running_planner_is_woken_by_the_feed(stage):
     await asyncio.sleep(0)
     await stage.publish()
     await asyncio.wait_for(wait_for_wakeup.wait(), 5)
-    assert await stage.told(ada) == [("confirmed", ADA)]
+    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
     parts.planner.stop()
     await asyncio.wait_for(running, 5)
 
 
-def runs(facts: Sequence[NumberedFact], data: st.DataObject) -> list[Sequence[NumberedFact]]:
+def random_batches(facts: Sequence[NumberedFact], data: st.DataObject) -> list[Sequence[NumberedFact]]:
     """Return slices of the facts that may have gaps, overlap or be out of order."""
     batches = []
     for _ in range(data.draw(st.integers(0, 8))):
@@ -388,7 +410,7 @@ def test_each_notice_is_planned_once_despite_an_unreliable_feed_and_restarts(dat
 
 async def deliver_at_random(data: st.DataObject) -> None:
     """Run random commands, deliver their facts unreliably to two planners, and check the notices."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 2),)))
     planners = [stage.parts(), stage.parts()]
     registrations = []
@@ -405,7 +427,7 @@ async def deliver_at_random(data: st.DataObject) -> None:
                 registration, f"Q{number}", stage.facts[-1].fact.registration.seats[0].number
             )
         await stage.ledger.relayed(0, TERM, data.draw(st.integers(0, stage.facts[-1].seq)))
-        for hint in runs(stage.facts, data):
+        for hint in random_batches(stage.facts, data):
             parts = data.draw(st.sampled_from(planners))
             parts.planner.receive(stage.hint(hint))
             if data.draw(st.booleans()):
@@ -414,7 +436,7 @@ async def deliver_at_random(data: st.DataObject) -> None:
             planners[data.draw(st.integers(0, 1))] = stage.parts()
     await stage.publish()
     await asyncio.gather(*(finish(parts) for parts in planners))
-    await check(stage)
+    await assert_notices_match_facts(stage)
 
 
 async def step(parts) -> None:
@@ -434,7 +456,7 @@ async def finish(parts) -> None:
         await step(parts)
 
 
-async def check(stage: Stage) -> None:
+async def assert_notices_match_facts(stage: NotificationHarness) -> None:
     expected = set()
     holders: dict[str, str] = {}
     for numbered in stage.facts:

@@ -6,14 +6,14 @@ Ada buys and transfers to Bo either one ticket (`way="seat"`) or the whole regis
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.house import strong_key
 from tests.support.payments.shop import eventually
-from tests.support.series.changes import letters
-from tests.support.series.date_changes import a_course, take
-from tests.support.series.passes import a_card, a_sale
-from tests.support.series.series import settled
-from tests.support.site.my_tickets import tickets_mailed
-from tests.support.site.passing_on import ADA, BO, EVENT, a_scene, link_in
+from tests.support.platform import strong_key
+from tests.support.series.changes import series_mails
+from tests.support.series.date_changes import create_rebookable_series, submit_date_change
+from tests.support.series.passes import buy_pass, create_pass_sale
+from tests.support.series.series import wait_for_series
+from tests.support.site.my_tickets import wait_for_ticket_mails
+from tests.support.site.passing_on import ADA, BO, EVENT, link_in, transfer_harness
 from veltrix.invoices.content import title_of
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -22,7 +22,7 @@ MAILED_TO_PAYER = "What someone else paid is refunded to them."
 TO_PAYER = "What someone else paid is refunded to them."
 
 
-async def transferred(scene, way, paid_minor=4000, *, invoice=False):
+async def buy_and_transfer(scene, way, paid_minor=4000, *, invoice=False):
     """Let Ada buy a ticket and transfer it, and return Bo's registration id, Ada's link and Bo's link."""
     registration, link = await scene.register("std", invoice=invoice)
     if paid_minor:
@@ -39,21 +39,21 @@ async def mail_to_ada(scene, ada_link):
 
 @BOTH_WAYS
 async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
-    async with a_scene() as scene:
-        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
-        _, ada_link, bo_link = await transferred(scene, way)
-        assert (await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
+    async with transfer_harness() as scene:
+        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
+        _, ada_link, bo_link = await buy_and_transfer(scene, way)
+        assert (await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
         assert "A date you paid for is cancelled" in await mail_to_ada(scene, ada_link)
         body = {"action": "return_money", "at_once": True}
         path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": strong_key()}
-        assert (await scene.house.organizer.post(path, json=body, headers=headers)).is_success
+        assert (await scene.platform.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():
             return "You get €40 back" in await scene.page("ada", ada_link)
 
         await eventually(is_owed)
         assert "To be refunded: €40" in await mail_to_ada(scene, ada_link)
-        await take(scene.house, bo_link, other_date)
+        await submit_date_change(scene.platform, bo_link, other_date)
         sent = await scene.mails()
         assert "This date replaces the one on" in sent["bo"]
         assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
@@ -61,34 +61,34 @@ async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(way):
-    async with a_scene() as scene:
-        series, (scene.event, *_) = await a_course(scene.house, **EVENT)
-        _, ada_link, _ = await transferred(scene, way)
+    async with transfer_harness() as scene:
+        series, (scene.event, *_) = await create_rebookable_series(scene.platform, **EVENT)
+        _, ada_link, _ = await buy_and_transfer(scene, way)
         body = {"event": scene.event, "what": "cancel"}
-        assert (await scene.house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
-        await settled(scene.house, series)
-        (text,) = [text for to, _, text in letters(scene.house) if to == ADA["email"]]
+        assert (await scene.platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await wait_for_series(scene.platform, series)
+        (text,) = [text for to, _, text in series_mails(scene.platform) if to == ADA["email"]]
         assert (link_in(text), "another date" in text) == (ada_link, False)
 
 
 async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_cancelled_event():
     """A previous holder who never paid gets no mail."""
-    async with a_scene() as scene:
-        await transferred(scene, "all")
+    async with transfer_harness() as scene:
+        await buy_and_transfer(scene, "all")
         await scene.register("std", invoice=False)
-        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
         assert "Your tickets are no longer valid" in (await scene.mails())["ada"]
-    async with a_scene() as scene:
-        await transferred(scene, "all", 0)
-        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+    async with transfer_harness() as scene:
+        await buy_and_transfer(scene, "all", 0)
+        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
         assert (await scene.mails()).keys() == {"bo"}
 
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_gets_it(way):
     """Without refund terms, the organizer decides on the refund."""
-    async with a_scene(refund_steps=[]) as scene:
-        _, ada_link, bo_link = await transferred(scene, way)
+    async with transfer_harness(refund_steps=[]) as scene:
+        _, ada_link, bo_link = await buy_and_transfer(scene, way)
         await scene.post(bo_link, "cancel")
         sent = await scene.mails()
         assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
@@ -98,7 +98,7 @@ async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_ge
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_of_their_later_payment(way):
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, link = await scene.register("std")
         _, ada_link, _ = await scene.pass_on(way, link)
         await scene.post(registration, "payments", {"amount_minor": 4000})
@@ -107,78 +107,78 @@ async def test_the_payer_is_notified_of_their_later_payment(way):
 
 @BOTH_WAYS
 async def test_payers_order_page_shows_the_rebooked_date(way):
-    async with a_scene() as scene:
-        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
-        _, ada_link, bo_link = await transferred(scene, way)
-        await take(scene.house, bo_link, other_date)
+    async with transfer_harness() as scene:
+        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
+        _, ada_link, bo_link = await buy_and_transfer(scene, way)
+        await submit_date_change(scene.platform, bo_link, other_date)
         page = await scene.page("ada", ada_link)
         assert "25 March 2031" in page
         assert way == "seat" or "18 March 2031" not in page
 
 
 async def test_credit_note_mail_links_to_the_rebooked_registration():
-    async with a_scene() as scene:
-        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+    async with transfer_harness() as scene:
+        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
         registration, link = await scene.register("std")
         await scene.pay(registration, 4000)
-        current = link_in((await take(scene.house, link, other_date)).headers["location"])
-        await scene.document_mailed(link, 3)
+        current = link_in((await submit_date_change(scene.platform, link, other_date)).headers["location"])
+        await scene.wait_for_document_mail(link, 3)
         await scene.post(current, "cancel")
-        await scene.document_mailed(link, 4)
+        await scene.wait_for_document_mail(link, 4)
         mail = next(mail for mail in scene.seen["ada"] if "/invoices/4/" in mail)
         assert (link_in(mail), "18 March" in mail) == (current, False)
-        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{current}/invoice")).text
+        assert "/invoices/4/" in (await scene.platform.public.get(f"/r/{current}/invoice")).text
 
 
 async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
     """A pass has neither a code for the door nor a date."""
-    async with a_scene() as scene:
-        _, scene.event = await a_sale(scene.house)
-        link = await a_card(scene.house, scene.event)
+    async with transfer_harness() as scene:
+        _, scene.event = await create_pass_sale(scene.platform)
+        link = await buy_pass(scene.platform, scene.event)
         await eventually(scene.has_sent_all)
         scene.mailbox.sent.clear()
-        _, ada_link, bo_link = await scene.pass_on("all", scene.house.signer.read_link(link).registration)
+        _, ada_link, bo_link = await scene.pass_on("all", scene.platform.signer.read_link(link).registration)
         assert "has given you a pass" in scene.seen["bo"][-1]
         assert "QR code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
         page = await scene.page("ada", ada_link)
         assert ("2031" in page, "ickets" in page) == (False, False), page
-        assert TO_PAYER in (await scene.house.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
-        await scene.house.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": strong_key()})
+        assert TO_PAYER in (await scene.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
+        await scene.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": strong_key()})
         assert MAILED_TO_PAYER in (await scene.mails())["bo"]
 
 
-async def my_tickets(house, person):
-    await house.public.post("/v1/tickets", json={"email": person["email"]})
-    await tickets_mailed(house)
-    return [mail.get_body(("plain",)).get_content() for to, mail in mails(house) if to == person["email"]]
+async def request_my_tickets_mail(platform, person):
+    await platform.public.post("/v1/tickets", json={"email": person["email"]})
+    await wait_for_ticket_mails(platform)
+    return [mail.get_body(("plain",)).get_content() for to, mail in mails(platform) if to == person["email"]]
 
 
 @BOTH_WAYS
 @pytest.mark.parametrize(("paid_minor", "invoice"), [(4000, False), (0, True), (0, False)])
 async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoiced(way, paid_minor, invoice):
-    async with a_scene() as scene:
-        _, ada_link, _ = await transferred(scene, way, paid_minor, invoice=invoice)
-        links = [link_in(text) for text in await my_tickets(scene.house, ADA)]
+    async with transfer_harness() as scene:
+        _, ada_link, _ = await buy_and_transfer(scene, way, paid_minor, invoice=invoice)
+        links = [link_in(text) for text in await request_my_tickets_mail(scene.platform, ADA)]
         assert links == ([ada_link] if paid_minor or invoice else [])
 
 
 @BOTH_WAYS
 async def test_my_tickets_mail_lists_the_order_of_an_intermediate_holder_who_paid(way):
-    async with a_scene() as scene:
-        received, _, bo_link = await transferred(scene, way, 0)
+    async with transfer_harness() as scene:
+        received, _, bo_link = await buy_and_transfer(scene, way, 0)
         await scene.pay(received, 4000)
         await scene.post(bo_link, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
         order_link = link_in((await scene.mails())["bo"])
-        assert [link_in(text) for text in await my_tickets(scene.house, BO)] == [order_link]
+        assert [link_in(text) for text in await request_my_tickets_mail(scene.platform, BO)] == [order_link]
 
 
 async def test_invoice_distinguishes_a_downgrade_fee_from_a_cancellation_fee():
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, link = await scene.register("box")
         await scene.pay(registration, 7400)
 
         async def titles():
-            invoice = (await scene.house.ledger.registration(registration)).invoices[-1]
+            invoice = (await scene.platform.ledger.registration(registration)).invoices[-1]
             return [title_of(line, None, "en") for line in invoice.lines]
 
         await scene.post(link, "move", {"seat": 1, "category": "std"})
@@ -190,13 +190,13 @@ async def test_invoice_distinguishes_a_downgrade_fee_from_a_cancellation_fee():
 
 async def test_a_corrected_address_gets_no_request_to_pay_for_a_cancelled_occurrence():
     """After the rebooking, the original registration is still held."""
-    async with a_scene() as scene:
-        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+    async with transfer_harness() as scene:
+        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
         _, link = await scene.register("std", invoice=False)
-        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
         await scene.mails()
         current = (await scene.post(link, "other-dates", {"event": other_date}))["registration"]
         await scene.mails()
         await scene.pay(current, 4000)
-        await scene.house.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
+        await scene.platform.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
         assert "25 March 2031" in (await scene.mails())["bo"]

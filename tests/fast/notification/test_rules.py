@@ -49,21 +49,21 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
     )
 
 
-def fact(kind: FactKind, about: Registration | None = None, **fields: object) -> Fact:
-    new_fact = Fact(kind, EVENT, "org_1", about)
+def fact(kind: FactKind, order: Registration | None = None, **fields: object) -> Fact:
+    new_fact = Fact(kind, EVENT, "org_1", order)
     for name, value in fields.items():
         setattr(new_fact, name, value)
     return new_fact
 
 
-def told(source_fact: Fact) -> list[tuple[str, str, str | None]]:
+def notices_for(source_fact: Fact) -> list[tuple[str, str, str | None]]:
     """Return the notice kind, key id and recipient for each addressee of the fact."""
     return [
         (str(addressee.kind), addressee.key_id, addressee.recipient) for addressee in addressees(source_fact)
     ]
 
 
-SAID = {
+NOTICE_KIND_BY_FACT = {
     FactKind.REGISTRATION_CONFIRMED: "confirmed",
     FactKind.REGISTRATION_HELD: "held",
     FactKind.REGISTRATION_WAITLISTED: "waitlisted",
@@ -89,19 +89,19 @@ SAID = {
 
 @pytest.mark.parametrize("kind", FactKind)
 def test_each_fact_kind_has_at_most_one_notice_for_the_contact(kind):
-    expected = [(SAID[kind], *CONTACT)] if kind in SAID else []
-    assert told(fact(kind, registration())) == expected
+    expected = [(NOTICE_KIND_BY_FACT[kind], *CONTACT)] if kind in NOTICE_KIND_BY_FACT else []
+    assert notices_for(fact(kind, registration())) == expected
 
 
 def test_promotion_to_a_hold_has_its_own_notice_kind():
     held = fact(FactKind.REGISTRATION_PROMOTED, registration(RegistrationStatus.HELD))
-    assert told(held) == [("promoted_held", *CONTACT)]
+    assert notices_for(held) == [("promoted_held", *CONTACT)]
 
 
 def test_transfer_notifies_the_new_and_the_former_holder():
     before = replace(registration(), person="former", box=box("key_former"))
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, registration(), previous=before, person="contact")
-    assert told(source_fact) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
+    assert notices_for(source_fact) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
 
 
 def test_transfer_to_oneself_gives_one_notice():
@@ -110,27 +110,29 @@ def test_transfer_to_oneself_gives_one_notice():
         replace(registration(), box=box("key_new")),
         previous=registration(),
     )
-    assert told(source_fact) == [("received", "key_new", "contact")]
+    assert notices_for(source_fact) == [("received", "key_new", "contact")]
 
 
-SINGLE = Ticket(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
+TRANSFERRED_TICKET = Ticket(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
 
 
 def test_ticket_transfer_notifies_guest_and_contact():
     source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
-        registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE),
+        registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET),
         seat=2,
         person="guest",
     )
-    assert told(source_fact) == [("ticket", "key_guest", "guest"), ("seat_handed_over", *CONTACT)]
+    assert notices_for(source_fact) == [("ticket", "key_guest", "guest"), ("seat_handed_over", *CONTACT)]
 
 
 def test_second_ticket_transfer_also_notifies_the_former_guest():
-    before = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE)
-    after = replace(before, seats=(before.seats[0], replace(SINGLE, holder=3, box=box("key_second"))))
+    before = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET)
+    after = replace(
+        before, seats=(before.seats[0], replace(TRANSFERRED_TICKET, holder=3, box=box("key_second")))
+    )
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
-    assert told(source_fact) == [
+    assert notices_for(source_fact) == [
         ("ticket", "key_second", "second"),
         ("seat_handed_over", *CONTACT),
         ("ticket_withdrawn", "key_guest", None),
@@ -153,9 +155,9 @@ def test_second_ticket_transfer_also_notifies_the_former_guest():
     ],
 )
 def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind, seat, expected_kind):
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET)
     guest_notices = [
-        addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+        addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
@@ -183,7 +185,7 @@ WORKSHOP = Ticket(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
 def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, expected_kind):
     order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, WORKSHOP)
     guest_notices = [
-        addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+        addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", "guest")])
 
@@ -192,16 +194,16 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
 def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
     short_hold = registration(status, Ticket(1, "std", 0, "EUR"), GUEST)
-    assert len(told(fact(kind, short_hold))) == 1
+    assert len(notices_for(fact(kind, short_hold))) == 1
     long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
-    assert [recipient for _, _, recipient in told(fact(kind, long_hold))] == ["contact", "guest"]
+    assert [recipient for _, _, recipient in notices_for(fact(kind, long_hold))] == ["contact", "guest"]
 
 
 def test_expired_addon_notifies_only_the_contact_and_its_attendee():
     lost = replace(WORKSHOP, active=False, addon=AddOn(2, 7, AddOnStatus.EXPIRED))
     other = replace(GUEST, number=4, box=box("key_other"), person="other")
     order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, lost, other)
-    assert told(fact(FactKind.ADDON_EXPIRED, order)) == [
+    assert notices_for(fact(FactKind.ADDON_EXPIRED, order)) == [
         ("addon_expired", *CONTACT),
         ("addon_expired", "key_guest", "guest"),
     ]
@@ -209,13 +211,15 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
 
 def test_guest_changing_their_own_data_is_the_only_one_notified():
     order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST)
-    assert told(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [("changed", "key_guest", "guest")]
+    assert notices_for(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [
+        ("changed", "key_guest", "guest")
+    ]
 
 
 def test_contact_and_attendee_in_one_person_get_one_notice():
     own_ticket = replace(GUEST, person="contact")
     order = registration(RegistrationStatus.CONFIRMED, own_ticket)
-    assert told(fact(FactKind.REGISTRATION_CONFIRMED, order)) == [("confirmed", *CONTACT)]
+    assert notices_for(fact(FactKind.REGISTRATION_CONFIRMED, order)) == [("confirmed", *CONTACT)]
 
 
 def event(status: EventStatus = EventStatus.OPEN) -> Event:
@@ -260,8 +264,10 @@ def test_change_announced_by_the_series_is_not_announced_again(announced, change
 
 
 def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
-    cancelled_ticket = replace(SINGLE, number=3, active=False, box=box("key_gone"))
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE, cancelled_ticket)
+    cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, box=box("key_gone"))
+    order = registration(
+        RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET, cancelled_ticket
+    )
     recipients = [
         (addressee.key_id, addressee.recipient) for addressee in everyone(order, NoticeKind.EVENT_CANCELLED)
     ]
@@ -277,7 +283,7 @@ def test_only_person_erased_facts_count_as_erasures():
 def test_a_companion_gets_no_mail_while_the_contact_pays_online(method):
     """A bank transfer takes days, so the companion is notified of that reservation."""
     order = registration(
-        RegistrationStatus.HELD, Ticket(1, "std", 900, "EUR"), replace(SINGLE, person="guest")
+        RegistrationStatus.HELD, Ticket(1, "std", 900, "EUR"), replace(TRANSFERRED_TICKET, person="guest")
     )
-    notices = told(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))
+    notices = notices_for(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))
     assert (("ticket", "key_guest", "guest") in notices) == (method is PaymentMethod.TRANSFER)

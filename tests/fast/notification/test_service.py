@@ -8,7 +8,13 @@ from typing import Any
 
 import pytest
 
-from tests.support.notification.stage import Dice, Stage, event_spec, settings, stores_of
+from tests.support.notification.stage import (
+    NotificationHarness,
+    SeededRandomBytes,
+    event_spec,
+    settings,
+    stores_of,
+)
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain import limits
@@ -18,7 +24,7 @@ from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.channel import Attempt, Mail
 
 
-class Watched(MemoryMailbox):
+class SignallingMailbox(MemoryMailbox):
     """A mailbox that sets `full` once the expected number of mails has been sent."""
 
     def __init__(self, expected: int) -> None:
@@ -33,7 +39,7 @@ class Watched(MemoryMailbox):
         return attempt
 
 
-def service(stage: Stage, requests_first=lambda: False, **changes) -> NotificationService:
+def make_service(stage: NotificationHarness, requests_first=lambda: False, **changes) -> NotificationService:
     """Return a service whose notice store uses the test environment's clock."""
     store: Any = stage.notices
     store.now_ms = stage.now_ms
@@ -45,7 +51,7 @@ def service(stage: Stage, requests_first=lambda: False, **changes) -> Notificati
         stores=stores_of(stage.notices),
         mail=[stage.mailbox],
         clock=stage.clock,
-        entropy=Dice(),
+        entropy=SeededRandomBytes(),
         settings=settings(**changes),
         requests_first=requests_first,
     )
@@ -56,11 +62,11 @@ def _ready(running: NotificationService) -> bool:
 
 
 async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_path):
-    mailbox = Watched(30)
+    mailbox = SignallingMailbox(30)
     store = await SqliteNotices.open(tmp_path / "notices.db")
-    stage = await Stage(notices=store, mailbox=mailbox).begin()
+    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 100),)))
-    first = service(stage)
+    first = make_service(stage)
     await first.start()
     assert _ready(first)
     for number in range(30):
@@ -74,7 +80,7 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
     mailbox.expected = 60
     await stage.ask(CancelEvent(), event)
     await stage.publish()
-    second = service(stage)
+    second = make_service(stage)
     await second.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await second.stop()
@@ -84,11 +90,11 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
 
 
 async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
-    mailbox = Watched(100)
+    mailbox = SignallingMailbox(100)
     store = await SqliteNotices.open(tmp_path / "notices.db")
-    stage = await Stage(notices=store, mailbox=mailbox).begin()
+    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 200),)))
-    services = [service(stage), service(stage)]
+    services = [make_service(stage), make_service(stage)]
     for instance in services:
         await instance.start()
     for number in range(100):
@@ -105,8 +111,8 @@ async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
 async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeypatch, cache_full):
     if cache_full:
         monkeypatch.setattr(limits, "NOTICE_RECENT_MAX", 1)
-    mailbox = Watched(1)
-    stage = await Stage(mailbox=mailbox).begin()
+    mailbox = SignallingMailbox(1)
+    stage = await NotificationHarness(mailbox=mailbox).begin()
     event = await stage.event()
     await stage.publish()
     polled, is_busy = asyncio.Event(), True
@@ -115,7 +121,7 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
         polled.set()
         return is_busy
 
-    running = service(stage, requests_first)
+    running = make_service(stage, requests_first)
     await running.start()
     await asyncio.wait_for(polled.wait(), 10)
     before = await stage.notices.position(0)
@@ -131,14 +137,14 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
 
 
 async def test_service_is_not_settled_while_facts_are_unprocessed():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     event = await stage.event()
-    unstarted = service(stage)
+    unstarted = make_service(stage)
     assert not await unstarted.settled()
     await stage.register(event)
     await stage.publish()
-    mailbox = stage.mailbox = Watched(1)
-    running = service(stage)
+    mailbox = stage.mailbox = SignallingMailbox(1)
+    running = make_service(stage)
     await running.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await running.stop()
@@ -152,9 +158,9 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     [{"sender": "nobody"}, {"sender": "A <a@b\r\nBcc: c@d>"}, {"reply_to": "not an address"}],
 )
 async def test_invalid_sender_or_reply_to_fails_at_construction(invalid_setting):
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     with pytest.raises(ValueError, match=r"not a valid (sender|address)"):
-        service(stage, **invalid_setting)
+        make_service(stage, **invalid_setting)
 
 
 @pytest.mark.parametrize("name", ["EncryptedPayload office", "Büro für Karten", ""])

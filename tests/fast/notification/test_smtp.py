@@ -13,8 +13,8 @@ import pytest
 
 from tests.support.conformance.certificates import Authority
 from tests.support.notification.mail_server import MailServer, certificate, serving
-from tests.support.notification.mails import notice_data, opened
-from tests.support.notification.smtp import ACCEPTED, plain
+from tests.support.notification.mails import notice_data, parse_mail
+from tests.support.notification.smtp import ACCEPTED, plain_mail
 from tests.support.notification.stage import SENDER, SIGNER, TEXTS
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.smtp.conversation import Conversation
@@ -42,19 +42,19 @@ async def test_mail_arrives_unchanged_with_its_envelope():
         [(sender, recipients, content, _)] = server.accepted
         assert (sender, recipients) == ("no-reply@tickets.example", ["ada@example.org"])
         assert content == MAIL.content
-        assert opened(content).message["to"] == "Ada Lovelace <ada@example.org>"
+        assert parse_mail(content).message["to"] == "Ada Lovelace <ada@example.org>"
 
 
 async def test_lines_that_begin_with_a_dot_arrive():
     content = b".first\r\n\r\n.\r\n..\r\n.last"
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert (await channel.send(plain(content))).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail(content))).sent is Sent.ACCEPTED
         assert server.accepted[0][2] == content + b"\r\n"
 
 
 async def test_concurrent_mails_share_a_bounded_connection_pool():
     async with serving(MailServer()) as server, channel_to(server, connections=3) as channel:
-        attempts = await asyncio.gather(*(channel.send(plain()) for _ in range(50)))
+        attempts = await asyncio.gather(*(channel.send(plain_mail()) for _ in range(50)))
         assert {attempt.sent for attempt in attempts} == {Sent.ACCEPTED}
         assert len(server.accepted) == 50
         assert server.connections <= 3
@@ -68,7 +68,7 @@ async def test_starttls_and_login_precede_the_mail(tmp_path):
             server, Security.STARTTLS, username="tickets", password="secret", tls_context=client_tls
         ) as channel,
     ):
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
         assert server.accepted[0][3] == {"tls": True, "login": True}
 
 
@@ -78,7 +78,7 @@ async def test_mail_is_sent_over_implicit_tls(tmp_path):
         serving(MailServer(), tls=server_tls, implicit=True) as server,
         channel_to(server, Security.TLS, tls_context=client_tls) as channel,
     ):
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ async def test_ehlo_sends_a_full_domain_name_or_an_address_literal(
         serving(MailServer(), tls=server_tls) as server,
         channel_to(server, security, tls_context=client_tls, hello_name=configured_name) as channel,
     ):
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
         assert server.hello == hello
 
 
@@ -122,7 +122,7 @@ async def test_untrusted_certificate_prevents_sending(tmp_path):
         serving(MailServer(), tls=server_tls) as server,
         channel_to(server, Security.STARTTLS) as channel,
     ):
-        attempt = await channel.send(plain())
+        attempt = await channel.send(plain_mail())
         assert attempt.sent is Sent.NOT_SENT
         assert "certificate verify failed" in attempt.detail
         assert server.accepted == []
@@ -139,7 +139,7 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tmp_path):
         serving(MailServer(), tls=server_tls) as server,
         channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
-        attempt = await channel.send(plain())
+        attempt = await channel.send(plain_mail())
     assert attempt.sent is Sent.NOT_SENT
     assert "key usage extension" in attempt.detail
     assert "keyUsage=critical,keyCertSign,cRLSign" in attempt.detail
@@ -147,7 +147,7 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tmp_path):
 
 async def test_missing_starttls_does_not_fall_back_to_plain_text():
     async with serving(MailServer()) as server, channel_to(server, Security.STARTTLS) as channel:
-        assert (await channel.send(plain())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT
         assert server.accepted == []
 
 
@@ -159,7 +159,7 @@ async def test_failed_or_missing_login_is_not_blamed_on_the_mail(tmp_path):
             server, Security.STARTTLS, username="tickets", password="wrong", tls_context=client_tls
         ) as channel,
     ):
-        attempt = await channel.send(plain())
+        attempt = await channel.send(plain_mail())
         assert attempt.sent is Sent.NOT_SENT
         assert attempt.detail.startswith("connect: 535")
         assert attempt.unreached, "the mail was never offered"
@@ -167,15 +167,17 @@ async def test_failed_or_missing_login_is_not_blamed_on_the_mail(tmp_path):
         serving(MailServer(), tls=server_tls, login=True) as server,
         channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
-        attempt = await channel.send(plain())
+        attempt = await channel.send(plain_mail())
         assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "MAIL: 530 5.7.0")
         assert not attempt.own_fault
 
 
-both_ways = pytest.mark.parametrize("pipelining", [True, False], ids=["in a group", "one by one"])
+with_and_without_pipelining = pytest.mark.parametrize(
+    "pipelining", [True, False], ids=["in a group", "one by one"]
+)
 
 
-@both_ways
+@with_and_without_pipelining
 @pytest.mark.parametrize(
     ("step", "reply", "expected"),
     [
@@ -257,14 +259,14 @@ async def test_error_reply_is_classified_and_the_next_mail_is_sent(step, reply, 
     """
     mail_server = MailServer(answers={step: reply}, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server) as channel:
-        assert await channel.send(plain()) == expected
+        assert await channel.send(plain_mail()) == expected
         assert server.accepted == []
         server.answers.clear()
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
         assert len(server.accepted) == 1
 
 
-@both_ways
+@with_and_without_pipelining
 @pytest.mark.parametrize(
     ("step", "reply"),
     [
@@ -276,20 +278,20 @@ async def test_error_reply_is_classified_and_the_next_mail_is_sent(step, reply, 
 async def test_per_connection_limit_reconnects_without_a_failed_attempt(step, reply, pipelining):
     mail_server = MailServer(answers={step: reply}, pipelining=pipelining, free_per_connection=2)
     async with serving(mail_server) as server, channel_to(server) as channel:
-        assert [await channel.send(plain()) for _ in range(5)] == [ACCEPTED] * 5
+        assert [await channel.send(plain_mail()) for _ in range(5)] == [ACCEPTED] * 5
         assert (len(server.accepted), server.connections) == (5, 3)
 
 
-@both_ways
+@with_and_without_pipelining
 @pytest.mark.parametrize(
     ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
 )
 async def test_lost_connection_gives_unknown_only_after_the_final_dot(step, sent, pipelining):
     mail_server = MailServer(drop=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server) as channel:
-        assert (await channel.send(plain())).sent is sent
+        assert (await channel.send(plain_mail())).sent is sent
         server.drop = ""
-        assert (await channel.send(plain())).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
 
 
 @pytest.mark.parametrize("implicit", [True, False], ids=["tls", "starttls"])
@@ -308,7 +310,7 @@ async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_pat
         serving(mail_server, tls=server_tls, implicit=implicit) as server,
         channel_to(server, security, tls_context=client_tls) as channel,
     ):
-        sending = asyncio.create_task(channel.send(plain()))
+        sending = asyncio.create_task(channel.send(plain_mail()))
         await server.reached.wait()
         await data_received.wait()  # MAIL's answer alone; the others come together
         server.release.set()
@@ -316,28 +318,28 @@ async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_pat
         assert attempt.sent is Sent.UNKNOWN, attempt.detail
 
 
-@both_ways
+@with_and_without_pipelining
 @pytest.mark.parametrize(
     ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
 )
 async def test_hanging_server_times_out_with_the_outcome_for_that_step(step, sent, pipelining):
     mail_server = MailServer(hang=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server, timeout_s=0.2) as channel:
-        assert (await channel.send(plain())).sent is sent
+        assert (await channel.send(plain_mail())).sent is sent
 
 
-@both_ways
+@with_and_without_pipelining
 @pytest.mark.parametrize(("step", "sent"), [("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)])
 async def test_cancelled_send_does_not_corrupt_the_next_one(step, sent, pipelining):
     mail_server = MailServer(hang=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server, connections=1) as channel:
-        sending = asyncio.create_task(channel.send(plain()))
+        sending = asyncio.create_task(channel.send(plain_mail()))
         await server.reached.wait()
         sending.cancel()
         with pytest.raises(asyncio.CancelledError):
             await sending
         server.hang = ""
-        assert await channel.send(plain(b"Subject: second\r\n\r\n")) == ACCEPTED
+        assert await channel.send(plain_mail(b"Subject: second\r\n\r\n")) == ACCEPTED
         assert server.accepted[-1][2] == b"Subject: second\r\n\r\n"
 
 
@@ -347,10 +349,10 @@ async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
         serving(MailServer(hang="MAIL")) as server,
         channel_to(server, timeout_s=4.0, connections=1) as channel,
     ):
-        first = asyncio.create_task(channel.send(plain()))
+        first = asyncio.create_task(channel.send(plain_mail()))
         await server.reached.wait()
         busy = Attempt(Sent.NOT_SENT, "every connection stayed busy", own_fault=True, unreached=True)
-        assert await channel.send(plain()) == busy
+        assert await channel.send(plain_mail()) == busy
         server.release.set()
         assert (await first).sent is Sent.ACCEPTED
 
@@ -358,7 +360,7 @@ async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
 async def test_closed_idle_connection_is_replaced():
     async with serving(MailServer(closes=True)) as server, channel_to(server) as channel:
         for _ in range(5):
-            assert (await channel.send(plain())).sent is Sent.ACCEPTED
+            assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
         assert len(server.accepted) == 5
 
 
@@ -366,7 +368,7 @@ async def test_refused_connection_gives_not_sent():
     async with serving(MailServer()) as server:
         port = server.port
     channel = SmtpChannel("127.0.0.1", port, Security.NONE)
-    attempt = await channel.send(plain())
+    attempt = await channel.send(plain_mail())
     assert attempt.sent is Sent.NOT_SENT
     assert re.match("cannot connect: .*(refused|Connect call failed)", attempt.detail), attempt.detail
     assert attempt.unreached
@@ -391,7 +393,7 @@ async def test_server_without_ehlo_gets_helo_and_no_extensions():
     async with await asyncio.start_server(serve_without_ehlo, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         channel = SmtpChannel("127.0.0.1", port, Security.NONE, hello_name="tickets.example.org")
-        attempt = await channel.send(plain())
+        attempt = await channel.send(plain_mail())
         await channel.close()
         await ended.wait()
     assert attempt.sent is Sent.ACCEPTED, attempt
@@ -409,7 +411,7 @@ async def test_non_smtp_greeting_gives_not_sent():
     listening = await asyncio.start_server(serve_http, "127.0.0.1", 0)
     async with listening:
         channel = SmtpChannel("127.0.0.1", listening.sockets[0].getsockname()[1], Security.NONE)
-        assert (await channel.send(plain())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT
 
 
 async def test_non_ascii_address_is_sent_with_smtputf8():
@@ -426,46 +428,46 @@ async def test_non_ascii_address_is_refused_without_smtputf8():
     recipient = "zoë@example.org"
     mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
-        attempt = await channel.send(plain(recipient=recipient))
+        attempt = await channel.send(plain_mail(recipient=recipient))
         assert (attempt.sent, attempt.own_fault, attempt.bounced) == (Sent.REFUSED, True, False)
         assert "SMTPUTF8" in attempt.detail
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 async def test_non_ascii_header_also_needs_smtputf8():
     content = "Reply-To: büro@example.org\r\nSubject: x\r\n\r\nHello\r\n".encode()
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert await channel.send(plain(content)) == ACCEPTED
+        assert await channel.send(plain_mail(content)) == ACCEPTED
         assert "SMTPUTF8" in server.options
     mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
-        attempt = await channel.send(plain(content))
+        attempt = await channel.send(plain_mail(content))
         assert (attempt.sent, attempt.unreached) == (Sent.NOT_SENT, True)  # an operator can fix this
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 async def test_8_bit_body_needs_8bitmime():
     content = "Subject: x\r\n\r\nGrüße\r\n".encode()
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert await channel.send(plain(content)) == ACCEPTED
+        assert await channel.send(plain_mail(content)) == ACCEPTED
         assert server.accepted[0][2] == content
         assert "BODY=8BITMIME" in server.options
     mail_server = MailServer(withheld=frozenset({"8BITMIME"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
-        attempt = await channel.send(plain(content))
+        attempt = await channel.send(plain_mail(content))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
         assert "8BITMIME" in attempt.detail
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
         assert "BODY=8BITMIME" not in server.options
 
 
 async def test_size_is_declared_only_if_the_server_supports_it():
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert await channel.send(plain((b"x" * 48 + b"\r\n") * 20)) == ACCEPTED
+        assert await channel.send(plain_mail((b"x" * 48 + b"\r\n") * 20)) == ACCEPTED
         assert "SIZE=1000" in server.options
     mail_server = MailServer(withheld=frozenset({"SIZE"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
         assert server.options == []
 
 
@@ -482,7 +484,7 @@ async def test_size_is_declared_only_if_the_server_supports_it():
 )
 async def test_invalid_recipient_is_refused_before_connecting(recipient, reason):
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        attempt = await channel.send(plain(recipient=recipient))
+        attempt = await channel.send(plain_mail(recipient=recipient))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
         assert attempt.detail == f"the recipient's address {reason}"
         assert server.accepted == []
@@ -493,7 +495,7 @@ async def test_invalid_recipient_is_refused_before_connecting(recipient, reason)
 async def test_bare_cr_or_lf_is_refused_to_prevent_smtp_smuggling(terminator):
     smuggled = b"Subject: x\r\n\r\na" + terminator + b"MAIL FROM:<evil@example.org>\r\n"
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        attempt = await channel.send(plain(smuggled))
+        attempt = await channel.send(plain_mail(smuggled))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
         assert "CR LF" in attempt.detail
         assert server.connections == 0
@@ -501,7 +503,7 @@ async def test_bare_cr_or_lf_is_refused_to_prevent_smtp_smuggling(terminator):
 
 async def test_a_closed_channel_sends_nothing():
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert (await channel.send(plain())).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
         await channel.close()
         await channel.close()
-        assert (await channel.send(plain())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT

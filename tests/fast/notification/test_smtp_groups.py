@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 import pytest
 import uvloop
 
-from tests.support.notification.smtp import ACCEPTED, plain
+from tests.support.notification.smtp import ACCEPTED, plain_mail
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.ports.notification.channel import Sent
 
@@ -20,7 +20,7 @@ BIG = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 40
 
 
 @asynccontextmanager
-async def spoken_to(script: Script, **options) -> AsyncIterator[SmtpChannel]:
+async def scripted_channel(script: Script, **options) -> AsyncIterator[SmtpChannel]:
     """Yield a channel to a server that greets, offers PIPELINING and then runs the script."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -43,12 +43,12 @@ async def spoken_to(script: Script, **options) -> AsyncIterator[SmtpChannel]:
             await channel.close()
 
 
-async def message(reader: asyncio.StreamReader) -> bytes:
+async def read_message(reader: asyncio.StreamReader) -> bytes:
     """Read the message up to its final dot."""
     return await reader.readuntil(b"\r\n.\r\n")
 
 
-async def envelope(reader: asyncio.StreamReader) -> bytes:
+async def read_envelope(reader: asyncio.StreamReader) -> bytes:
     """Read the pipelined MAIL, RCPT and DATA commands without replying in between."""
     return await reader.readuntil(b"DATA\r\n")
 
@@ -57,7 +57,7 @@ async def test_envelope_is_pipelined_and_the_message_waits_for_354():
     early: list[bytes] = []
 
     async def script(reader, writer):
-        assert await envelope(reader) == (
+        assert await read_envelope(reader) == (
             b"MAIL FROM:<no-reply@tickets.example>\r\nRCPT TO:<ada@example.org>\r\nDATA\r\n"
         )
         writer.write(b"250 fine\r\n250 fine\r\n")
@@ -67,50 +67,50 @@ async def test_envelope_is_pipelined_and_the_message_waits_for_354():
         except TimeoutError:
             pass
         writer.write(b"354 go on\r\n")
-        await message(reader)
+        await read_message(reader)
         writer.write(b"250 kept\r\n")
         await reader.read()
 
-    async with spoken_to(script) as channel:
-        assert await channel.send(plain()) == ACCEPTED
+    async with scripted_channel(script) as channel:
+        assert await channel.send(plain_mail()) == ACCEPTED
     assert early == []
 
 
 async def test_fragmented_and_multiline_replies_are_parsed():
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         for piece in (b"25", b"0-two\r", b"\n250 lines\r\n250 fi", b"ne\r\n35", b"4-go\r\n354", b" on\r\n"):
             writer.write(piece)
             await writer.drain()
             await asyncio.sleep(0)
-        await message(reader)
+        await read_message(reader)
         writer.write(b"250\r\n")
         await reader.read()
 
-    async with spoken_to(script) as channel:
-        assert await channel.send(plain()) == ACCEPTED
+    async with scripted_channel(script) as channel:
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 async def test_354_after_a_rejected_recipient_gets_an_empty_message():
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n550 5.1.1 unknown\r\n354 go on\r\n")
         assert await reader.readline() == b".\r\n"
         writer.write(b"554 no valid recipients\r\n")
         assert await reader.readline() == b"RSET\r\n"
         writer.write(b"250 fine\r\n")
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-        assert await message(reader) == b"Subject: x\r\n\r\nbody\r\n.\r\n"
+        assert await read_message(reader) == b"Subject: x\r\n\r\nbody\r\n.\r\n"
         writer.write(b"250 kept\r\n")
         await reader.read()
 
-    async with spoken_to(script, connections=1) as channel:
-        attempt = await channel.send(plain())
+    async with scripted_channel(script, connections=1) as channel:
+        attempt = await channel.send(plain_mail())
         assert (attempt.sent, attempt.detail, attempt.bounced) == (Sent.REFUSED, "RCPT: 550 5.1.1", True)
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
     """The server cannot have received the final dot, so the outcome is certain."""
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
         await reader.readexactly(1000)
         if failure == "reset":
@@ -130,8 +130,8 @@ def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
             await asyncio.wait([asyncio.get_running_loop().create_future()], timeout=5.0)
 
     async def check():
-        async with spoken_to(script, timeout_s=1.0) as channel:
-            attempt = await channel.send(plain(BIG))
+        async with scripted_channel(script, timeout_s=1.0) as channel:
+            attempt = await channel.send(plain_mail(BIG))
             assert attempt.sent is Sent.NOT_SENT
             assert "before the whole message had left" in attempt.detail
 
@@ -142,7 +142,7 @@ def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
 async def test_rejection_during_the_message_gives_refused():
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
         await reader.readexactly(1000)
         writer.write(b"552 5.3.4 too much\r\n")
@@ -150,8 +150,8 @@ async def test_rejection_during_the_message_gives_refused():
         while await reader.read(65_536):
             pass
 
-    async with spoken_to(script) as channel:
-        attempt = await channel.send(plain(BIG))
+    async with scripted_channel(script) as channel:
+        attempt = await channel.send(plain_mail(BIG))
         assert (attempt.sent, attempt.detail) == (Sent.REFUSED, "content: 552 5.3.4")
 
 
@@ -159,9 +159,9 @@ async def test_unsolicited_reply_closes_the_idle_connection():
     disconnected = asyncio.Event()
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-        await message(reader)
+        await read_message(reader)
         writer.write(b"250 kept\r\n")
         await writer.drain()
         await asyncio.sleep(0)
@@ -169,36 +169,36 @@ async def test_unsolicited_reply_closes_the_idle_connection():
         await reader.read()
         disconnected.set()
 
-    async with spoken_to(script, connections=1) as channel:
-        assert await channel.send(plain()) == ACCEPTED
+    async with scripted_channel(script, connections=1) as channel:
+        assert await channel.send(plain_mail()) == ACCEPTED
         await disconnected.wait()
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED
 
 
 @pytest.mark.parametrize("reply", [b"250-more\r\n" * 10_000, b"2" * 100_000, b"HTTP/1.1 400 Bad\r\n"])
 async def test_oversized_or_malformed_reply_gives_not_sent(reply):
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(reply)
         await reader.read()
 
-    async with spoken_to(script) as channel:
-        attempt = await channel.send(plain())
+    async with scripted_channel(script) as channel:
+        attempt = await channel.send(plain_mail())
         assert attempt.sent is Sent.NOT_SENT
 
 
 async def test_malformed_reply_after_the_message_gives_unknown():
 
     async def script(reader, writer):
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-        await message(reader)
+        await read_message(reader)
         writer.write(b"thanks!\r\n")
         await reader.read()
 
-    async with spoken_to(script) as channel:
-        assert (await channel.send(plain())).sent is Sent.UNKNOWN
+    async with scripted_channel(script) as channel:
+        assert (await channel.send(plain_mail())).sent is Sent.UNKNOWN
 
 
 async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
@@ -206,16 +206,16 @@ async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
 
     async def script(reader, writer):
         for _ in range(3):
-            await envelope(reader)
+            await read_envelope(reader)
             writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-            accepted.append(await message(reader))
+            accepted.append(await read_message(reader))
             writer.write(b"250 kept\r\n")
-        await envelope(reader)
+        await read_envelope(reader)
         writer.write(b"421 4.7.0 too many on this connection\r\n")
         await writer.drain()
 
-    async with spoken_to(script, connections=2) as channel:
-        waiting = [plain(b"Subject: %d\r\n\r\n" % number) for number in range(20)]
+    async with scripted_channel(script, connections=2) as channel:
+        waiting = [plain_mail(b"Subject: %d\r\n\r\n" % number) for number in range(20)]
         rounds = 0
         while waiting:
             rounds += 1
@@ -235,17 +235,17 @@ async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
 
     async def script(reader, writer):
         while True:
-            await envelope(reader)
+            await read_envelope(reader)
             begun.set()
             await release.wait()
             writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-            await message(reader)
+            await read_message(reader)
             writer.write(b"250 kept\r\n")
 
-    async with spoken_to(script, connections=1) as channel:
-        first = asyncio.create_task(channel.send(plain()))
+    async with scripted_channel(script, connections=1) as channel:
+        first = asyncio.create_task(channel.send(plain_mail()))
         await begun.wait()
-        waiting, next_in_line, last = (asyncio.create_task(channel.send(plain())) for _ in range(3))
+        waiting, next_in_line, last = (asyncio.create_task(channel.send(plain_mail())) for _ in range(3))
         await asyncio.sleep(0)
         waiting.cancel()
         pass_on = channel._pass_on
@@ -253,4 +253,4 @@ async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
         release.set()
         assert await last == await first == ACCEPTED
         assert waiting.cancelled() and next_in_line.cancelled()
-        assert await channel.send(plain()) == ACCEPTED
+        assert await channel.send(plain_mail()) == ACCEPTED

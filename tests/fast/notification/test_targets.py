@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.manual_clock import ManualClock
 from tests.support.notification.stage import SIGNER
-from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
+from tests.support.notification.webhooks import DOWN, OK, WebhookHarness, endpoint
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
@@ -26,7 +26,7 @@ from veltrix.ports.notification.settings import Reason, Suppression
 
 
 async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
-    webhooks = await WebhookStage.build(
+    webhooks = await WebhookHarness.build(
         lambda post: OK, endpoint(), endpoint("ep_2", "event.cancelled"), endpoint("ep_3")
     )
     await webhooks.register(1)
@@ -46,7 +46,7 @@ async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
 
 async def test_breaker_opens_on_failures_and_closes_after_a_successful_probe():
     is_up = False
-    webhooks = await WebhookStage.build(lambda post: OK if is_up else DOWN, endpoint(), endpoint("ep_2"))
+    webhooks = await WebhookHarness.build(lambda post: OK if is_up else DOWN, endpoint(), endpoint("ep_2"))
     await webhooks.register(12)
     await webhooks.dispatch()
     attempts = {delivery.notice.id: delivery.attempts for delivery in await webhooks.hooks(target="ep_1")}
@@ -67,7 +67,7 @@ async def test_breaker_opens_on_failures_and_closes_after_a_successful_probe():
 
 async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
     busy = Attempt(Sent.NOT_SENT, "answered 429", retry_after_s=90.0, code=429)
-    webhooks = await WebhookStage.build(
+    webhooks = await WebhookHarness.build(
         lambda post: busy if len(webhooks.poster.posts) == 1 else OK, endpoint()
     )
     await webhooks.register(1)
@@ -88,7 +88,7 @@ async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
 
 async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
     gone = Attempt(Sent.REFUSED, "answered 410", code=410, gone=True)
-    webhooks = await WebhookStage.build(lambda post: gone, endpoint())
+    webhooks = await WebhookHarness.build(lambda post: gone, endpoint())
     await webhooks.register(1)
     await webhooks.dispatch()
     assert await webhooks.state() is TargetState.DISABLED
@@ -118,7 +118,7 @@ async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
 
 
 async def test_a_ping_goes_to_its_endpoint_alone():
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint(), endpoint("ep_2"))
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), endpoint("ep_2"))
     await webhooks.notification_settings.add_action(
         AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.stage.clock.ms, target="ep_2")
     )
@@ -136,7 +136,7 @@ async def test_a_ping_goes_to_its_endpoint_alone():
 
 
 async def test_admin_actions_run_after_a_restore_reuses_their_sequence_numbers():
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint())
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
     restored = MemoryNotificationSettings()
     runners = []
     for notification_settings, pings in ((webhooks.notification_settings, 2), (restored, 1)):
@@ -159,7 +159,7 @@ async def test_admin_actions_run_after_a_restore_reuses_their_sequence_numbers()
 
 
 async def test_removed_or_disabled_endpoint_gets_no_planned_webhooks():
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint(), endpoint("ep_2"))
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), endpoint("ep_2"))
     await webhooks.register(1)
     await webhooks.notification_settings.remove_endpoint("ep_1")
     second_endpoint = await webhooks.notification_settings.endpoint("ep_2")
@@ -182,7 +182,7 @@ async def test_ordered_endpoint_gets_webhooks_one_at_a_time():
         in_flight -= 1
         return OK if len(webhooks.poster.posts) != 2 else DOWN
 
-    webhooks = await WebhookStage.build(respond_slowly, endpoint(ordered=True))
+    webhooks = await WebhookHarness.build(respond_slowly, endpoint(ordered=True))
     await webhooks.register(4)
     await webhooks.dispatch()
     await webhooks.dispatch(10)
@@ -198,7 +198,7 @@ async def test_a_slow_endpoint_does_not_slow_the_others():
         await released.wait()
         return OK
 
-    webhooks = await WebhookStage.build(
+    webhooks = await WebhookHarness.build(
         lambda post: hang(post) if post.endpoint == "ep_slow" else OK,
         endpoint("ep_slow"),
         endpoint("ep_fast"),
@@ -225,7 +225,7 @@ async def test_a_slow_endpoint_does_not_slow_the_others():
 async def test_faster_endpoint_gets_a_higher_concurrency_limit(latency_s: float, expected_limit: int):
     store = MemoryNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint())
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
     await webhooks.register(1)
     [hook] = await webhooks.hooks()
     for _ in range(30):
@@ -246,7 +246,7 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
     Claims stay small if mails would wait for a connection, or in hold mode, where each lost mail needs an
     operator.
     """
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint(), hold=hold)
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), hold=hold)
     dispatcher = webhooks.parts.dispatcher
     dispatcher.in_flight = 4
     await webhooks.register(1)
@@ -267,7 +267,7 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
 
 async def test_failure_counts_of_two_workers_are_merged():
     store, clock = MemoryNotices(), ManualClock()
-    webhooks = await WebhookStage.build(lambda post: OK, endpoint())
+    webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
     await webhooks.register(1)
     [hook] = await webhooks.hooks()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
@@ -285,7 +285,7 @@ async def test_failure_counts_of_two_workers_are_merged():
 
 
 async def test_suppressions_are_checked_by_category_at_send_time():
-    webhooks = await WebhookStage.build(lambda post: OK)
+    webhooks = await WebhookHarness.build(lambda post: OK)
     for name in ("Ada", "Bob", "Cleo"):
         await webhooks.stage.register(webhooks.event, name)
     await webhooks.stage.publish()
@@ -309,7 +309,7 @@ async def test_suppressions_are_checked_by_category_at_send_time():
 
 async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_not():
     """Release 0.1 stored straße.de as strasse.de, so its bounces and complaints concern another mailbox."""
-    webhooks = await WebhookStage.build(lambda post: OK)
+    webhooks = await WebhookHarness.build(lambda post: OK)
     hashes = AddressHashes.from_secret(SIGNER.secret)
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
         await webhooks.stage.register(webhooks.event, name, email=f"{name}@straße.de")
@@ -323,7 +323,7 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
 
 
 async def test_bounce_suppresses_the_next_notice_to_that_address():
-    webhooks = await WebhookStage.build(lambda post: OK)
+    webhooks = await WebhookHarness.build(lambda post: OK)
     bounced = Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
     assert isinstance(webhooks.stage.mailbox, MemoryMailbox)
     webhooks.stage.mailbox.script(bounced)
@@ -333,7 +333,7 @@ async def test_bounce_suppresses_the_next_notice_to_that_address():
     await webhooks.stage.transfer(registration, "Bob")
     await webhooks.stage.publish()
     await webhooks.parts.run()
-    assert [status for *_, status in await webhooks.stage.of(registration)] == [
+    assert [status for *_, status in await webhooks.stage.notices_of(registration)] == [
         "refused",
         "accepted",
         "suppressed",
@@ -354,7 +354,7 @@ async def test_bounce_suppresses_the_next_notice_to_that_address():
 )
 @pytest.mark.alike
 async def test_relay_outage_of_days_uses_no_attempts_and_loses_no_mail(monkeypatch, failure: Attempt):
-    webhooks = await WebhookStage.build(lambda post: OK)
+    webhooks = await WebhookHarness.build(lambda post: OK)
     attempted: list[Mail] = []
 
     async def failing_send(mail: Mail) -> Attempt:

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from tests.support.notification.mails import ParsedMail, notice_data, opened, rendered
+from tests.support.notification.mails import ParsedMail, notice_data, parse_mail, rendered
 from tests.support.notification.stage import (
     ORGANIZER,
     SENDER,
     SIGNER,
     TEXTS,
-    Stage,
+    NotificationHarness,
     address_of,
     event_spec,
     person_of,
@@ -93,10 +93,10 @@ SPEC = event_spec(
 )
 
 
-class Desk:
+class MailHarness:
     """A helper that runs commands on one event and collects the resulting mails."""
 
-    def __init__(self, stage: Stage, event: str) -> None:
+    def __init__(self, stage: NotificationHarness, event: str) -> None:
         self.stage, self.event = stage, event
         self.parts = stage.parts()
         self._read = 0
@@ -126,7 +126,7 @@ class Desk:
         assert fact.fact.registration is not None
         return fact.fact.registration
 
-    async def ask(self, body: Any, **options: Any) -> None:
+    async def submit(self, body: Any, **options: Any) -> None:
         """Submit a command for the event."""
         await self.stage.ask(body, self.event, **options)
 
@@ -136,7 +136,7 @@ class Desk:
         await self.parts.run()
         sent = self.stage.mails()[self._read :]
         self._read += len(sent)
-        by_name = {mail.recipient.partition("@")[0].capitalize(): opened(mail.content) for mail in sent}
+        by_name = {mail.recipient.partition("@")[0].capitalize(): parse_mail(mail.content) for mail in sent}
         assert len(by_name) == len(sent), "one mail for each change and recipient"
         return by_name
 
@@ -144,14 +144,14 @@ class Desk:
 @pytest.fixture
 async def desk():
     """Return a harness for an open event under rules version 4."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(TICKETING))
-    return Desk(stage, await stage.event(SPEC))
+    return MailHarness(stage, await stage.event(SPEC))
 
 
-def shown(mail: ParsedMail) -> list[str]:
+def visible_texts(mail: ParsedMail) -> list[str]:
     """Return the plain text and the visible text of the HTML part."""
-    return [" ".join(mail.text.split()), mail.seen.replace("\u00a0", " ")]
+    return [" ".join(mail.text.split()), mail.visible_text.replace("\u00a0", " ")]
 
 
 def has_lines(mail: ParsedMail, *lines: str) -> bool:
@@ -166,7 +166,7 @@ async def test_ticket_and_its_addons_share_one_code(desk):
     mail = (await desk.mails())["Ada"]
     assert mail.message["subject"] == "You are registered: Autumn Conference & Fair"
     assert len(mail.pictures) == 1
-    for body in shown(mail):
+    for body in visible_texts(mail):
         assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", body)
         assert "We’ll let you know when there’s a place in Workshop Rust" in body
         assert SIGNER.ticket(desk.event, order.seats[0].number, 1) in body
@@ -184,7 +184,7 @@ async def test_contact_gets_all_tickets_and_a_guest_only_their_own(desk):
     assert guest.message["subject"] == "Your ticket: Autumn Conference & Fair"
     link = f"https://tickets.example/r/{SIGNER.seat_link(order.id, order.seats[1].number, 1)}"
     assert guest.links == [link]
-    for body in shown(guest):
+    for body in visible_texts(guest):
         assert "Ada has a ticket for you" in body
         assert tickets[1] in body
         assert tickets[0] not in body
@@ -197,7 +197,7 @@ async def test_waitlisted_guest_is_promised_no_ticket(desk):
     await desk.register("Ada", guests=["Grace"])
     guest = (await desk.mails())["Grace"]
     assert guest.message["subject"] == "You are on the waitlist: Autumn Conference & Fair"
-    for body in shown(guest):
+    for body in visible_texts(guest):
         assert "Ada has put you on the waitlist" in body
         assert not re.search("ticket for you|Reserved", body)
 
@@ -207,22 +207,22 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(desk
     order = await desk.register("Eda", guests=["Grace"])
     assert "new code" not in (await desk.mails())["Grace"].text
     box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
-    await desk.ask(Transfer(order.id, person_of("Ada"), box, corrects=True))
+    await desk.submit(Transfer(order.id, person_of("Ada"), box, corrects=True))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Grace"}
     assert all(SIGNER.ticket(desk.event, order.seats[1].number, 2) in mail.text for mail in mails.values())
-    assert all("The earlier code no longer works." in body for body in shown(mails["Grace"]))
+    assert all("The earlier code no longer works." in body for body in visible_texts(mails["Grace"]))
 
 
 async def test_online_payment_request_has_no_bank_details():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(VERSION_7))
     spec = replace(SPEC, payment=PaymentTerms(transfer=ACCOUNT, online=OnlinePayment()))
-    desk = Desk(stage, await stage.event(spec))
+    desk = MailHarness(stage, await stage.event(spec))
     await desk.register("Ada", payment=PaymentMethod.ONLINE)
     mail = (await desk.mails())["Ada"]
     assert mail.message["subject"] == "Please pay: Autumn Conference & Fair"
-    for body in shown(mail):
+    for body in visible_texts(mail):
         assert "Please pay online by then." in body
         assert "Pay now" in body
         assert "IBAN" not in body
@@ -234,15 +234,15 @@ async def test_mail_about_one_booking_date_refers_to_the_total_for_all(desk):
     box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
     body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.AT_DOOR, booking="bok_1")
     [held] = await desk.stage.ask(body, desk.event)
-    await desk.ask(ConfirmHold(held.fact.registration.id))
-    assert all("to pay for all dates" in body for body in shown((await desk.mails())["Ada"]))
+    await desk.submit(ConfirmHold(held.fact.registration.id))
+    assert all("to pay for all dates" in body for body in visible_texts((await desk.mails())["Ada"]))
 
 
 async def test_transfer_request_has_account_amount_deadline_and_reference(desk):
     order = await desk.register("Anna", "rust", payment=PaymentMethod.TRANSFER, locale="de")
     mail = (await desk.mails())["Anna"]
     assert mail.message["subject"] == "Bitte bezahlen: Herbsttagung & Messe"
-    for body in shown(mail):
+    for body in visible_texts(mail):
         assert "Bitte überweisen Sie 69 € bis zum 29. Januar, 09:00 Uhr auf dieses Konto" in body
         account = body.replace(":", "")
         assert "Kontoinhaber Friends of Autumn IBAN DE02 1203 0000 0000 2020 51 BIC BYLADEM1001" in account
@@ -261,18 +261,18 @@ async def test_transfer_request_has_a_payment_qr_code(desk):
 async def test_mails_show_the_balance_after_part_payment_overpayment_and_cancellation(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1900))
     part_paid = (await desk.mails())["Ada"]
     assert part_paid.message["subject"] == "Payment received: Autumn Conference & Fair"
     assert has_lines(part_paid, "To pay: €30", "Total: €49", "Paid: €19")
     assert "Please transfer €30 " in part_paid.text
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4000))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4000))
     fully_paid = (await desk.mails())["Ada"]
     assert fully_paid.message["subject"].startswith("You are registered")
     assert has_lines(fully_paid, "To be refunded: €10", "Paid: €59")
     assert "Please transfer" not in fully_paid.text
     assert "check that your order has your bank details" in " ".join(fully_paid.text.split())
-    await desk.ask(Cancel(order.id))
+    await desk.submit(Cancel(order.id))
     cancelled = (await desk.mails())["Ada"]
     assert has_lines(cancelled, "To be refunded: €10", "Paid: €59", "Refund not decided yet: €49")
     cancellation_text = " ".join(cancelled.text.split())
@@ -284,10 +284,10 @@ async def test_addon_promotion_is_mailed_to_contact_and_attendee(desk):
     first = await desk.register("First", "rust")
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    await desk.ask(ChooseAddOn(order.id, order.seats[1].number, "rust"))
+    await desk.submit(ChooseAddOn(order.id, order.seats[1].number, "rust"))
     for mail in (await desk.mails()).values():
         assert mail.message["subject"] == "Workshop Rust on the waitlist: Autumn Conference & Fair"
-    await desk.ask(Cancel(first.id))
+    await desk.submit(Cancel(first.id))
     mails = await desk.mails()
     assert mails.keys() == {"First", "Ada", "Grace"}
     for name in ("Ada", "Grace"):
@@ -300,15 +300,15 @@ async def test_addon_promotion_is_mailed_to_contact_and_attendee(desk):
 async def test_expired_addon_mail_says_that_the_ticket_stays_valid(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(ChooseAddOn(order.id, order.seats[0].number, "rust"))
+    await desk.submit(ChooseAddOn(order.id, order.seats[0].number, "rust"))
     chosen = (await desk.mails())["Ada"]
     assert chosen.message["subject"] == "Workshop Rust reserved: Autumn Conference & Fair"
     assert "Workshop Rust, €20 (not paid yet)" in chosen.text
     assert "Please transfer €20 " in chosen.text
     desk.stage.clock.ms += 15 * DAY_MS
-    await desk.ask(ExpireHold(order.id, 2), actor=Actor.SYSTEM)
+    await desk.submit(ExpireHold(order.id, 2), actor=Actor.SYSTEM)
     expired = (await desk.mails())["Ada"]
     assert expired.message["subject"] == "Workshop Rust not paid in time: Autumn Conference & Fair"
     assert "(not paid in time)" in expired.text
@@ -326,16 +326,16 @@ async def test_refund_mail_shows_this_refund_and_the_running_total(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), -1000))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), -1000))
     first = (await desk.mails())["Ada"]
     assert first.message["subject"] == "€10 refund: Autumn Conference & Fair"
     assert has_lines(first, "€10") and "so far" not in first.text
-    await desk.ask(CancelEvent())
+    await desk.submit(CancelEvent())
     await desk.mails()
     desk.stage.clock.ms += DAY_MS
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), -3900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), -3900))
     second = (await desk.mails())["Ada"]
     assert has_lines(second, "€39", "Refunded so far: €49")
     assert "Ticket code:" not in second.text
@@ -350,12 +350,12 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source
     await desk.stage.ask(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, "pay_1", source))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, "pay_1", source))
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     await desk.mails()
-    await desk.ask(Cancel(received_id(order.id, order.seats[0].number)))
+    await desk.submit(Cancel(received_id(order.id, order.seats[0].number)))
     text = " ".join((await desk.mails())["Bob"].text.split())
     is_asked = source is not MoneySource.PROVIDER
     assert ("You can already add your bank details" in text) == is_asked
@@ -363,18 +363,18 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source
 
 
 async def test_a_previous_holder_is_notified_when_the_hold_expires():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES))
-    desk = Desk(stage, await stage.event(SPEC))
+    desk = MailHarness(stage, await stage.event(SPEC))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1000))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1000))
     await desk.mails()
     box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, None))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, None))
     await desk.mails()
     stage.clock.ms += 15 * DAY_MS
-    await desk.ask(ExpireHold(order.id, 1), actor=Actor.SYSTEM)
+    await desk.submit(ExpireHold(order.id, 1), actor=Actor.SYSTEM)
     mails = await desk.mails()
     assert "Refund not decided yet: €10" in mails["Ada"].text
     assert "€10" not in mails["Bob"].text
@@ -383,30 +383,30 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
 @pytest.mark.parametrize("whole", [True, False])
 async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     """The payer is notified when the refund is sent or fails, but not when it is started."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES))
-    desk = Desk(stage, await stage.event(SPEC))
+    desk = MailHarness(stage, await stage.event(SPEC))
     order, payment = await desk.register("Ada"), "pay_" + "1" * 32
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
     await desk.mails()
     box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
     await desk.mails()
     bob_registration = order.id if whole else received_id(order.id, order.seats[0].number)
-    await desk.ask(Cancel(bob_registration))
+    await desk.submit(Cancel(bob_registration))
     assert "Refund not decided yet: €49" in (await desk.mails())["Ada"].text
-    await desk.ask(ReturnMoney(bob_registration))
+    await desk.submit(ReturnMoney(bob_registration))
     refund = {"registration": bob_registration, "person": person_of("Bob"), "refund": "ref_1"}
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
-    await desk.ask(BeginRefund(**refund, payments=(payment,)))
+    await desk.submit(BeginRefund(**refund, payments=(payment,)))
     assert await desk.mails() == {}
     link = (SIGNER.order_link if whole else SIGNER.link)(order.id, 1)
     for status, line in (
         (RefundStatus.SENT, "Your refund is on its way"),
         (RefundStatus.FAILED, "To be refunded: €49"),
     ):
-        await desk.ask(EndRefund(**refund, status=status))
+        await desk.submit(EndRefund(**refund, status=status))
         ((name, mail),) = (await desk.mails()).items()
         assert (name, mail.links) == ("Ada", [f"https://tickets.example/r/{link}"])
         assert has_lines(mail, line) and "€49" in mail.text
@@ -418,22 +418,22 @@ async def test_full_refund_mail_shows_no_total(desk):
     order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
     for command in (RecordPayment(order.id, person_of("Ada"), 9800), CancelEvent()):
         await desk.mails()
-        await desk.ask(command)
+        await desk.submit(command)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), -9800))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), -9800))
     refund = (await desk.mails())["Ada"].text
     assert "€98" in refund
     assert "Total" not in refund
 
 
 async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(VERSION_7))
     spec = replace(SPEC, returning=True, refund_steps=(RefundStep(0, 50),))
-    desk = Desk(stage, await stage.event(spec))
+    desk = MailHarness(stage, await stage.event(spec))
     order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 9800))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 9800))
     await desk.mails()
     for seat, lines in (
         (
@@ -442,25 +442,25 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
         ),
         (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
     ):
-        await desk.ask(Cancel(order.id, seat), actor=Actor.REGISTRANT)
+        await desk.submit(Cancel(order.id, seat), actor=Actor.REGISTRANT)
         mail = (await desk.mails())["Ada"]
         assert has_lines(mail, *lines)
-        for part in shown(mail):
+        for part in visible_texts(mail):
             assert "The refund comes by bank transfer." in part
 
 
 @pytest.mark.parametrize("cancels_event", [True, False])
 async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tickets(cancels_event):
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(VERSION_8))
-    desk = Desk(stage, await stage.event(SPEC))
+    desk = MailHarness(stage, await stage.event(SPEC))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
     ending = CancelEvent() if cancels_event else Cancel(order.id)
     for command in (RecordPayment(order.id, person_of("Ada"), 4900), ending, ReturnMoney(order.id)):
-        await desk.ask(command)
+        await desk.submit(command)
         mail = (await desk.mails())["Ada"]
-    for part in shown(mail):
+    for part in visible_texts(mail):
         assert "You’re getting a refund" in part
         assert "Show your order" in part
         assert "Show your ticket" not in part
@@ -472,7 +472,7 @@ async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mail
     body = Register(person_of(name), box, ("std",), 1, payment=PaymentMethod.AT_DOOR)
     [fact] = await stage.ask(body, desk.event, actor=Actor.REGISTRANT)
     assert await desk.mails() == {}
-    await desk.ask(Cancel(fact.fact.registration.id))
+    await desk.submit(Cancel(fact.fact.registration.id))
     assert (await desk.mails()).keys() == {name}
 
 
@@ -480,9 +480,9 @@ async def test_ticket_paid_in_test_mode_is_marked(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
     mail = (await desk.mails())["Ada"]
-    for part in (mail.text, mail.seen):
+    for part in (mail.text, mail.visible_text):
         assert "test ticket" in " ".join(part.split()), part
 
 
@@ -490,7 +490,7 @@ async def test_mail_shows_the_discounted_price(desk):
     assert find_code(SPEC, "c" * 32) is not None
     await desk.register("Ada", code="c" * 32, guests=["Grace"])
     mails = await desk.mails()
-    assert all("€39.20" in part and "€49" not in part for part in shown(mails["Ada"]))
+    assert all("€39.20" in part and "€49" not in part for part in visible_texts(mails["Ada"]))
     assert "€" not in mails["Grace"].text
 
 
@@ -513,26 +513,26 @@ async def test_custom_template_gets_full_ticket_tax_and_payment_details(desk):
         "Total: €78.40",
         "  IBAN: DE02 1203 0000 0000 2020 51",
     )
-    assert all("50%" in part and "instead of €49.00, incl. 19% VAT" in part for part in shown(mail))
+    assert all("50%" in part and "instead of €49.00, incl. 19% VAT" in part for part in visible_texts(mail))
     assert "50%" not in (await desk.mails())["Ada"].text
 
 
 async def test_confirmation_is_short_with_one_button_before_the_codes(desk):
     order = await desk.register("Ada", guests=["Grace"], payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 9800))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 9800))
     mail = (await desk.mails())["Ada"]
-    assert len(f"{mail.message['subject']} {mail.seen}".split()) <= 57
+    assert len(f"{mail.message['subject']} {mail.visible_text}".split()) <= 57
     assert mail.html.count('<a class="fill"') == 1
     assert mail.html.index("Show 2 tickets") < mail.html.index("cid:")
-    assert not re.search("reg_|UTC|http", mail.seen)
+    assert not re.search("reg_|UTC|http", mail.visible_text)
 
 
 async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
     order = await desk.register("Ada", "dinner", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
     assert "Ada has passed a ticket on to you" in mails["Bob"].text
@@ -549,7 +549,7 @@ async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     mails = await desk.mails()
     assert {name: mail.message["subject"].partition(":")[0] for name, mail in mails.items()} == {
         "Bob": "A ticket for you",
@@ -563,7 +563,7 @@ async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(desk
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
@@ -571,7 +571,7 @@ async def test_transfer_mail_does_not_name_an_erased_sender(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     await desk.stage.vault.destroy([order.box.key_id])
     assert "Someone has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
@@ -580,7 +580,7 @@ async def test_unpaid_order_gets_one_reminder_with_the_remaining_amount(desk):
     order = await desk.register("Ada", "rust", "dinner", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob", payment=PaymentMethod.AT_DOOR)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1900))
     await desk.mails()
     desk.stage.clock.ms += 11 * DAY_MS - 1
     assert await desk.mails() == {}
@@ -598,9 +598,9 @@ async def test_reminder_is_dropped_by_payment_or_cancellation_and_delayed_by_ext
     cancelled = await desk.register("Bob", payment=PaymentMethod.TRANSFER)
     extended = await desk.register("Eve", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(paid.id, person_of("Ada"), 4900))
-    await desk.ask(Cancel(cancelled.id))
-    await desk.ask(ExtendHold(extended.id, 20 * 24 * 3600))
+    await desk.submit(RecordPayment(paid.id, person_of("Ada"), 4900))
+    await desk.submit(Cancel(cancelled.id))
+    await desk.submit(ExtendHold(extended.id, 20 * 24 * 3600))
     await desk.mails()
     desk.stage.clock.ms += 12 * DAY_MS
     assert await desk.mails() == {}
@@ -612,7 +612,7 @@ async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(desk):
     own = await desk.register("Ada")
     other = await desk.register("Bob", guests=["Ada"])
     cancelled = await desk.register("Ada")
-    await desk.ask(Cancel(cancelled.id))
+    await desk.submit(Cancel(cancelled.id))
     await desk.stage.publish()
     await desk.parts.run()
     stores = MemoryNotificationSettings()
@@ -635,7 +635,7 @@ async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(desk):
     await desk.parts.dispatch()
     sent = desk.stage.mails()[before:]
     assert {mail.recipient for mail in sent} == {address_of("Ada")}
-    texts = [opened(mail.content).text for mail in sent]
+    texts = [parse_mail(mail.content).text for mail in sent]
     tickets = [SIGNER.ticket(desk.event, seat.number, 1) for seat in (own.seats[0], other.seats[1])]
     assert [re.findall(r"T1\w+", body) for body in texts] == [[ticket] for ticket in tickets]
     assert all("/u/org_1/reminder/u1" in body for body in texts)
@@ -650,18 +650,20 @@ async def test_second_confirmation_links_to_an_earlier_active_order(desk):
     assert f"please cancel one.\r\n{link}" in mails["Ada"].text
     assert link in mails["Ada"].links
     assert link not in mails["Grace"].text
-    await desk.ask(Cancel(first.id))
+    await desk.submit(Cancel(first.id))
     await desk.mails()
     await desk.register("Ada")
     assert link not in (await desk.mails())["Ada"].text
 
 
-async def erased(desk: Desk, order: Registration, name: str) -> set[str]:
+async def erase_person(desk: MailHarness, order: Registration, name: str) -> set[str]:
     """Erase a person as the registration service does, and return the recipients of the remaining mails."""
-    for seat in order.seats:
-        if seat.box is not None and seat.person == person_of(name):
-            await desk.ask(AttributeKey(person_of(name), seat.box.key_id, order.id, True), actor=Actor.SYSTEM)
-    await desk.ask(ErasePerson(person_of(name)))
+    for ticket in order.seats:
+        if ticket.box is not None and ticket.person == person_of(name):
+            await desk.submit(
+                AttributeKey(person_of(name), ticket.box.key_id, order.id, True), actor=Actor.SYSTEM
+            )
+    await desk.submit(ErasePerson(person_of(name)))
     await desk.stage.publish()
     await desk.parts.plan()
     return {mail.recipient.partition("@")[0] for mail in desk.stage.mails()}
@@ -672,19 +674,19 @@ async def test_mails_that_name_an_erased_person_are_deleted(desk, name, remainin
     """A contact's mail names the guests, and each guest's mail only the contact."""
     order = await desk.register("Ada", guests=["Grace", "Hugo"])
     assert (await desk.mails()).keys() == {"Ada", "Grace", "Hugo"}
-    assert await erased(desk, order, name) == remaining
+    assert await erase_person(desk, order, name) == remaining
 
 
 async def test_erasing_the_sender_deletes_the_transfer_mails_that_name_them(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada" in (await desk.mails())["Bob"].text
     await desk.register("Bob")
     assert (await desk.mails()).keys() == {"Bob"}
     assert len(desk.stage.mails()) == 4
-    assert await erased(desk, order, "Ada") == {"bob"}
+    assert await erase_person(desk, order, "Ada") == {"bob"}
     assert len(desk.stage.mails()) == 1
 
 
@@ -692,7 +694,7 @@ async def test_cancelled_event_sends_no_payment_request_or_reminder(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob")
     await desk.mails()
-    await desk.ask(CancelEvent())
+    await desk.submit(CancelEvent())
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
     for mail in mails.values():
@@ -701,7 +703,7 @@ async def test_cancelled_event_sends_no_payment_request_or_reminder(desk):
         assert mail.pictures == {}
     desk.stage.clock.ms += 12 * DAY_MS
     assert await desk.mails() == {}
-    notices = await desk.stage.of(order)
+    notices = await desk.stage.notices_of(order)
     assert [status for kind, _, status in notices if kind == "payment_due"] == [NoticeStatus.SUPPRESSED]
 
 
@@ -709,11 +711,11 @@ async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank
     await desk.stage.ask(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(ReturnMoney(order.id, percent=20))
+    await desk.submit(ReturnMoney(order.id, percent=20))
     await desk.mails()
-    await desk.ask(CancelEvent())
+    await desk.submit(CancelEvent())
     mail = (await desk.mails())["Ada"]
     assert has_lines(mail, "To be refunded: €9.80", "Total: €39.20", "Paid: €49")
     assert "check that your order has your bank details" in mail.text
@@ -724,7 +726,7 @@ async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
     text = " ".join((await desk.mails())["Ada"].text.split())
     assert "This is a test order" in text
     assert "aren’t valid at the door" in text
@@ -732,7 +734,7 @@ async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(desk):
 
 async def test_calendar_sequence_keeps_rising_after_a_restore():
     """Facts lost in the restore had higher sequence numbers than the next ones."""
-    stage = await Stage().begin()
+    stage = await NotificationHarness().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     event = await stage.event()
     await stage.ask(MarkRestored(stage.clock.ms, 10_000), event, actor=Actor.SYSTEM)
@@ -740,7 +742,7 @@ async def test_calendar_sequence_keeps_rising_after_a_restore():
     await stage.publish()
     await stage.parts().run()
     (mail,) = stage.mails()
-    assert opened(mail.content).calendar.sequence > 10_000
+    assert parse_mail(mail.content).calendar.sequence > 10_000
 
 
 async def test_an_unpaid_booking_gets_one_reminder(desk):

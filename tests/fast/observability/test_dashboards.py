@@ -24,15 +24,15 @@ from veltrix.observability.provisioning import DASHBOARDS, files
 from veltrix.observability.rules.alerts import alerts, recordings
 
 DEPLOY = ROOT / "deploy"
-SHIPPED = sorted((DEPLOY / DASHBOARDS).glob("*.json"))
+DASHBOARD_FILES = sorted((DEPLOY / DASHBOARDS).glob("*.json"))
 # Variables that Grafana defines.
-BUILT_IN = {"__rate_interval", "__interval", "__range"}
-NAMES = {alert.name for alert in alerts()}
+BUILT_IN_VARIABLES = {"__rate_interval", "__interval", "__range"}
+ALERT_NAMES = {alert.name for alert in alerts()}
 
 register_default_plugins()
 
 
-def decoded(path: Path) -> Dashboard:
+def load_dashboard(path: Path) -> Dashboard:
     """Parse a dashboard with Grafana's SDK."""
     return Dashboard.from_json(json.loads(path.read_text(encoding="utf-8")))
 
@@ -42,7 +42,7 @@ def panels(board: Dashboard) -> list[Panel]:
     return [panel for panel in board.panels or [] if isinstance(panel, Panel)]
 
 
-def places(board: Dashboard) -> list[tuple[str, int, int, int, int]]:
+def bounding_boxes(board: Dashboard) -> list[tuple[str, int, int, int, int]]:
     """Return the title and left, top, right and bottom edges of each grid item."""
     boxes = []
     for panel in board.panels or []:
@@ -67,49 +67,49 @@ def test_committed_files_match_make_provisioning():
     assert [name for name in generated if committed[name] != generated[name]] == [], "run: make provisioning"
 
 
-@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", DASHBOARD_FILES, ids=lambda path: path.stem)
 def test_dashboard_round_trips_through_the_sdk(path):
     document = json.loads(path.read_text(encoding="utf-8"))
     round_tripped = json.loads(json.dumps(Dashboard.from_json(document), cls=JSONEncoder))
     assert round_tripped == document
-    for panel in panels(decoded(path)):
+    for panel in panels(load_dashboard(path)):
         assert all(isinstance(target, Dataquery) for target in panel.targets or [])
 
 
-@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", DASHBOARD_FILES, ids=lambda path: path.stem)
 def test_no_panels_overlap(path):
-    boxes = places(decoded(path))
+    boxes = bounding_boxes(load_dashboard(path))
     assert all(0 <= left < right <= COLUMNS for _, left, _, right, _ in boxes)
     for (first, l1, t1, r1, b1), (second, l2, t2, r2, b2) in combinations(boxes, 2):
         assert r1 <= l2 or r2 <= l1 or b1 <= t2 or b2 <= t1, f"{first} overlaps {second}"
 
 
-@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", DASHBOARD_FILES, ids=lambda path: path.stem)
 def test_variables_are_defined_and_used(path):
-    board = decoded(path)
+    board = load_dashboard(path)
     assert board.templating is not None
     defined = {variable.name for variable in board.templating.list_val or []}
     used = set(
         re.findall(r"\$\{?(\w+)\}?", json.dumps(json.loads(path.read_text(encoding="utf-8"))["panels"]))
     )
-    assert used - BUILT_IN == defined
+    assert used - BUILT_IN_VARIABLES == defined
 
 
-@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", DASHBOARD_FILES, ids=lambda path: path.stem)
 def test_each_panel_has_a_healthy_value_unit_query_and_runbook_link(path):
     ids = set()
-    for panel in panels(decoded(path)):
+    for panel in panels(load_dashboard(path)):
         assert re.fullmatch(r".+ — good: .+", panel.title or ""), panel.title
         assert panel.field_config is not None
         assert panel.field_config.defaults is not None
         assert panel.field_config.defaults.unit, panel.title
         assert panel.targets, panel.title
         ids.add(panel.id_val)
-    assert len(ids) == len(panels(decoded(path)))
+    assert len(ids) == len(panels(load_dashboard(path)))
     for document in json.loads(path.read_text(encoding="utf-8"))["panels"]:
         if document["type"] != "row":
             (link,) = document["links"]
-            assert link["url"].removeprefix("${runbooks}#") in {name.lower() for name in NAMES}, link
+            assert link["url"].removeprefix("${runbooks}#") in {name.lower() for name in ALERT_NAMES}, link
 
 
 def test_queries_use_only_existing_metrics_and_labels():
@@ -121,24 +121,26 @@ def test_queries_use_only_existing_metrics_and_labels():
         f"{name}: {error}"
         for name, exprs in expressions.items()
         for expr in exprs
-        for error in promql.wrong(expr)
+        for error in promql.unknown_names(expr)
     ]
     assert errors == []
 
 
 def test_query_check_detects_unknown_metrics_and_labels():
-    assert list(promql.wrong("rate(veltrix_no_such_total[5m])")) == ["nothing exposes veltrix_no_such_total"]
-    assert list(promql.wrong('veltrix_undecided_commands{partitoin="0"}')) == [
+    assert list(promql.unknown_names("rate(veltrix_no_such_total[5m])")) == [
+        "nothing exposes veltrix_no_such_total"
+    ]
+    assert list(promql.unknown_names('veltrix_undecided_commands{partitoin="0"}')) == [
         "veltrix_undecided_commands has no label partitoin"
     ]
-    assert list(promql.wrong("sum by (person) (veltrix_undecided_commands)")) == [
+    assert list(promql.unknown_names("sum by (person) (veltrix_undecided_commands)")) == [
         "nothing here has the label person"
     ]
 
 
 def test_inhibition_rules_name_existing_alerts():
     for rule in INHIBITIONS:
-        assert {rule.source, *rule.targets} <= NAMES
+        assert {rule.source, *rule.targets} <= ALERT_NAMES
         assert rule.source not in rule.targets
 
 
@@ -154,8 +156,8 @@ def test_grid_wraps_below_the_tallest_panel_of_a_full_line():
 
 
 def test_row_headings_are_collapsible_row_panels():
-    for path in SHIPPED:
-        rows = [panel for panel in decoded(path).panels or [] if isinstance(panel, RowPanel)]
+    for path in DASHBOARD_FILES:
+        rows = [panel for panel in load_dashboard(path).panels or [] if isinstance(panel, RowPanel)]
         assert [row.title for row in rows] == [
             row.title for board in BOARDS if board.uid == path.stem for row in board.rows
         ]

@@ -21,14 +21,14 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import a_house, quick
 from tests.support.manual_clock import ManualClock
+from tests.support.platform import quick, running_platform
 from tests.support.preflight.fitting import configured
 from tests.support.preflight.kafka import cluster_of
-from tests.support.preflight.kafka import judged as kafka_judged
+from tests.support.preflight.kafka import kafka_findings as kafka_judged
 from tests.support.preflight.postgres import FLAWLESS, STANDBY
-from tests.support.preflight.postgres import judged as postgres_judged
-from tests.support.processing.bench import Bench
+from tests.support.preflight.postgres import postgres_findings as postgres_judged
+from tests.support.processing.bench import ProcessingHarness
 from veltrix.adapters.etcd.inspection import Inspection, Server
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.inspection import Cluster
@@ -58,9 +58,15 @@ from veltrix.ports.documents import Document
 from veltrix.ports.errors import TermsBehind, Unavailable
 
 EXPECTED = tomllib.loads(Path(__file__).with_name("failures.toml").read_text(encoding="utf-8"))
-TERMS = "etcd was restored or replaced: the ledger has newer terms. Run: veltrix cluster epoch raise --to 2"
-DELETED = "the topic veltrix.commands no longer exists. Stop, restore log and ledger from the same time"
-SHORT = "partition 0: the ledger is at offset 9, but the log ends at 4; restore both from the same time"
+STALE_TERMS_ERROR = (
+    "etcd was restored or replaced: the ledger has newer terms. Run: veltrix cluster epoch raise --to 2"
+)
+TOPIC_DELETED_ERROR = (
+    "the topic veltrix.commands no longer exists. Stop, restore log and ledger from the same time"
+)
+SHORT_LOG_ERROR = (
+    "partition 0: the ledger is at offset 9, but the log ends at 4; restore both from the same time"
+)
 
 
 @dataclass
@@ -79,7 +85,7 @@ class Failure:
     findings: Sequence[Finding] = ()
     results: Sequence[CheckResult] = ()
     metrics: Callable[[Metrics], None] = lambda _: None
-    gone: bool = False
+    process_unreachable: bool = False
     no_keys: bool = False
     no_slot: bool = False
     stuck: bool = False
@@ -87,7 +93,7 @@ class Failure:
     disk: DiskCheck | None = None
     connections: Connections | None = None
     clock: ClusterClock | None = None
-    waits: StartupWait | None = None
+    startup_wait: StartupWait | None = None
 
 
 def full_disk(monkeypatch: pytest.MonkeyPatch) -> DiskCheck:
@@ -110,14 +116,14 @@ def too_many_connections() -> Connections:
     return connections
 
 
-def a_clock(ahead_s: int) -> ClusterClock:
+def skewed_clock(ahead_s: int) -> ClusterClock:
     """Return the clock of a machine that is ahead of the cluster."""
     clock = ClusterClock()
     clock.ahead_s = ahead_s
     return clock
 
 
-async def a_shortage() -> str:
+async def broker_shortage_message() -> str:
     """Return the Kafka log's message when only one of three brokers responds."""
 
     class Admin:
@@ -130,7 +136,7 @@ async def a_shortage() -> str:
     return str(await log.shortage())
 
 
-async def a_wait() -> StartupWait:
+async def failed_startup_wait() -> StartupWait:
     """Return the startup state of a process that could not reach Kafka."""
     wait = StartupWait(ManualClock(), 0.0)
 
@@ -148,7 +154,7 @@ def one_broker_gone(metrics: Metrics) -> None:
     metrics.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
 
 
-def degraded() -> list[Finding]:
+def lagging_replica_findings() -> list[Finding]:
     """Return the findings for a command topic with one replica out of sync."""
     cluster = cluster_of(configured().config)
     assert cluster.topics is not None
@@ -156,7 +162,7 @@ def degraded() -> list[Finding]:
     return kafka_judged(replace(cluster, topics=replace(cluster.topics, commands=commands)))
 
 
-def without_topic() -> list[Finding]:
+def missing_topic_findings() -> list[Finding]:
     """Return the findings for a Kafka cluster without the command topic."""
     cluster = cluster_of(configured().config)
     assert cluster.topics is not None
@@ -172,16 +178,20 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
     mail = await told("reg_1", lambda _: asyncio.sleep(0, [("email", "pending", "421")]), within_s=0.01)
     all_owned = {f"partition/{number}" for number in range(12)} | {"ticker", "checker"}
     return {
-        "a Kafka broker": Failure(findings=degraded(), metrics=one_broker_gone),
+        "a Kafka broker": Failure(findings=lagging_replica_findings(), metrics=one_broker_gone),
         "two Kafka brokers": Failure(
             engines={"log": TimeoutError()},
-            shortage=await a_shortage(),
+            shortage=await broker_shortage_message(),
             findings=kafka_judged(Cluster("timed out", silent=silent)),
         ),
         "the topic of commands deleted": Failure(
-            halted={0: DELETED}, stopped={0: DELETED}, findings=without_topic()
+            halted={0: TOPIC_DELETED_ERROR},
+            stopped={0: TOPIC_DELETED_ERROR},
+            findings=missing_topic_findings(),
         ),
-        "log and ledger do not belong together": Failure(halted={0: SHORT}, stopped={0: SHORT}),
+        "log and ledger do not belong together": Failure(
+            halted={0: SHORT_LOG_ERROR}, stopped={0: SHORT_LOG_ERROR}
+        ),
         "PostgreSQL's primary": Failure(engines={"ledger": Unavailable("refused")}, findings=primary_lost),
         "all of PostgreSQL's standbys": Failure(
             interrupted={0: "PostgreSQL refused: canceling statement due to lock timeout (55P03)"},
@@ -192,16 +202,20 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
             engines={"etcd": Unavailable("timed out")},
             findings=list(judge_etcd(configured().config, no_etcd)),
         ),
-        "etcd restored or replaced": Failure(stopped={0: TERMS}, results=[judge_terms(TermsBehind(TERMS))]),
+        "etcd restored or replaced": Failure(
+            stopped={0: STALE_TERMS_ERROR}, results=[judge_terms(TermsBehind(STALE_TERMS_ERROR))]
+        ),
         "all of processing": Failure(
             stuck=True,
             results=judge_owners(12, {"ticker", "checker"}),
             metrics=lambda metrics: metrics.line(0, 7, 24.0),
         ),
-        "all of notification": Failure(gone=True, results=judge_owners(12, all_owned - {"checker"})),
-        "the ticker": Failure(gone=True, results=judge_owners(12, all_owned - {"ticker"})),
+        "all of notification": Failure(
+            process_unreachable=True, results=judge_owners(12, all_owned - {"checker"})
+        ),
+        "the ticker": Failure(process_unreachable=True, results=judge_owners(12, all_owned - {"ticker"})),
         "no partition for replies": Failure(no_slot=True),
-        "an engine at the start": Failure(waits=await a_wait()),
+        "an engine at the start": Failure(startup_wait=await failed_startup_wait()),
         "the disk is full (one machine)": Failure(disk=full_disk(monkeypatch)),
         "a record that stops a partition": Failure(
             stuck=True,
@@ -209,7 +223,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
             results=judge_progress([Standing(0, 4, 9)]),
         ),
         "more connections than open files": Failure(connections=too_many_connections()),
-        "a wrong clock": Failure(clock=a_clock(60)),
+        "a wrong clock": Failure(clock=skewed_clock(60)),
         "the mail server": Failure(results=[mail], metrics=lambda metrics: metrics.targets({"open": 1})),
         "a certificate has expired": Failure(
             results=[judge_expiry("kafka.ca_file", time.time() - 1e6)],
@@ -242,13 +256,13 @@ def money_failures() -> dict[str, Failure]:
     }
 
 
-async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
+async def get_readyz(failure: Failure) -> tuple[int, dict[str, Any]]:
     """Return the status and body of the registration service's `/readyz` once the failure has persisted."""
-    if failure.waits is not None:
-        status = Status(diagnose=failure.waits.diagnose)
+    if failure.startup_wait is not None:
+        status = Status(diagnose=failure.startup_wait.diagnose)
         code, body, _ = OperationsApp(status, Metrics("1"))._answer({"path": "/readyz", "method": "GET"})
         return code, json.loads(body)
-    checks = EngineChecks({name: failing(error) for name, error in failure.engines.items()})
+    checks = EngineChecks({name: failing_probe(error) for name, error in failure.engines.items()})
     for _ in range(2):
         await asyncio.gather(*(checks._ask(name) for name in failure.engines))
 
@@ -263,20 +277,20 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
         log_problem=lambda: problem,
         ready_checks={"reply_slot_held": lambda: not failure.no_slot},
     )
-    async with a_house(settings) as house:
-        gateway, clock = house.service.base.submitter.gateway, ManualClock()
+    async with running_platform(settings) as platform:
+        gateway, clock = platform.service.base.submitter.gateway, ManualClock()
         gateway.appends.clock = clock
         gateway.appends.record_check(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)
         if failure.no_keys:
-            house.service.base.submitter.reserve._keys.clear()
+            platform.service.base.submitter.reserve._keys.clear()
         if failure.stuck:
             gateway.progress[0].stands_s = limits.STANDSTILL_S
-        response = await house.public.get("/readyz")
+        response = await platform.public.get("/readyz")
         return response.status_code, response.json()
 
 
-def failing(error: Exception) -> Callable[[], Any]:
+def failing_probe(error: Exception) -> Callable[[], Any]:
 
     async def probe() -> None:
         raise error
@@ -291,13 +305,13 @@ def page_of(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics]
     return Page(f"http://{service}", 0.0, parsed(registry.page()[0].decode()), problems=problems)
 
 
-async def said(failure: Failure) -> tuple[int, dict[str, str]]:
+async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
     """Return the status of `/readyz` and the text that each tool shows."""
-    code, document = await answer(failure)
+    code, document = await get_readyz(failure)
     problems = [Diagnosis(**problem) for problem in document.get("problems", [])]
     results = of_findings(failure.findings) + list(failure.results)
     results += judge_service("http://r", document["checks"], problems, ready=code == 200)
-    processing = Bench().service()
+    processing = ProcessingHarness().service()
     processing.failed.update(failure.stopped)
     processing._problems.update(failure.interrupted)
     pages = [
@@ -305,7 +319,7 @@ async def said(failure: Failure) -> tuple[int, dict[str, str]]:
         page_of("processing", list(processing.diagnose()), lambda _: None),
         page_of("notification", [], failure.metrics),
     ]
-    pages += [Page("http://gone", 0.0, error="Connection refused")] if failure.gone else []
+    pages += [Page("http://gone", 0.0, error="Connection refused")] if failure.process_unreachable else []
     frame = View().frame(pages, "now")
     assert all(row["remedy"] for row in frame.problems), frame.problems
     return code, {
@@ -318,7 +332,7 @@ async def said(failure: Failure) -> tuple[int, dict[str, str]]:
 @pytest.mark.parametrize("name", EXPECTED)
 async def test_each_tool_explains_the_failure(name: str, monkeypatch: pytest.MonkeyPatch):
     expected = EXPECTED[name]
-    code, texts = await said((await failures(monkeypatch))[name])
+    code, texts = await tool_outputs((await failures(monkeypatch))[name])
     assert code == expected["status"], texts
     for tool, text in texts.items():
         for phrase in expected[tool]:

@@ -13,11 +13,11 @@ from veltrix.observability.pipeline import FIRST_KEYS
 
 CALLS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
 # Arguments of the logging call itself, which do not become fields.
-NO_FIELDS = {"exc_info"}
+IGNORED_KEYWORDS = {"exc_info"}
 
 
 @pytest.fixture(scope="module")
-def written() -> list[tuple[str, str]]:
+def logged_keys() -> list[tuple[str, str]]:
     """Return (key, file) for every keyword argument of a logging call in the source."""
     return list(_fields())
 
@@ -31,18 +31,18 @@ def _fields() -> Iterator[tuple[str, str]]:
             is_logger_call = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", callee)
             if is_logger_call or callee in ("write", "bind", "bound", "trouble.again"):
                 for keyword in node.keywords:
-                    if keyword.arg is not None and keyword.arg not in NO_FIELDS:
+                    if keyword.arg is not None and keyword.arg not in IGNORED_KEYWORDS:
                         yield keyword.arg, path.relative_to(SOURCE).as_posix()
 
 
-def test_every_logged_key_is_registered(written):
-    unknown = [f"{file}: {key}" for key, file in written if key not in FIELDS]
+def test_every_logged_key_is_registered(logged_keys):
+    unknown = [f"{file}: {key}" for key, file in logged_keys if key not in FIELDS]
     assert unknown == [], "use a key of observability/fields.py, or add one there with its meaning"
 
 
-def test_every_registered_key_is_logged(written):
+def test_every_registered_key_is_logged(logged_keys):
     """The pipeline derives `exception` from `exc_info`, so no call passes it."""
-    assert FIELDS.keys() - {key for key, _ in written} == {"exception"}
+    assert FIELDS.keys() - {key for key, _ in logged_keys} == {"exception"}
 
 
 def test_no_registered_key_is_masked():

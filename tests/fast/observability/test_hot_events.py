@@ -3,7 +3,7 @@
 from veltrix.observability.hot_events import WINDOW_S, HotEvents
 
 
-class Hand:
+class FakeClock:
     """A clock that is set by hand."""
 
     def __init__(self) -> None:
@@ -13,7 +13,7 @@ class Hand:
         return self.s
 
 
-def filled(hot: HotEvents, **counts: int) -> HotEvents:
+def count_accepted(hot: HotEvents, **counts: int) -> HotEvents:
     """Record the given number of accepted commands for each event."""
     for event, count in counts.items():
         for _ in range(count):
@@ -22,9 +22,9 @@ def filled(hot: HotEvents, **counts: int) -> HotEvents:
 
 
 def test_ranking_reports_outcomes_and_rate_per_event():
-    clock = Hand()
+    clock = FakeClock()
     hot = HotEvents(clock)
-    filled(hot, a=3, b=5)
+    count_accepted(hot, a=3, b=5)
     hot.count("a", "refused")
     hot.count("a", "duplicate")
     clock.s = 10.0
@@ -37,18 +37,18 @@ def test_ranking_reports_outcomes_and_rate_per_event():
 
 
 def test_idle_event_is_dropped_after_two_windows():
-    clock = Hand()
+    clock = FakeClock()
     hot = HotEvents(clock)
-    filled(hot, a=2)
+    count_accepted(hot, a=2)
     clock.s = WINDOW_S
     assert [row["event"] for row in hot.top(5)] == ["a"]
-    filled(hot, b=1)
+    count_accepted(hot, b=1)
     clock.s = 2 * WINDOW_S
     assert [row["event"] for row in hot.top(5)] == ["b"]
 
 
 def test_many_rare_events_do_not_evict_the_busiest():
-    hot = filled(HotEvents(Hand(), most=100), hot=500)
+    hot = count_accepted(HotEvents(FakeClock(), most=100), hot=500)
     for number in range(10_000):
         hot.count(f"once-{number}", "accepted")
     assert len(hot._now) <= 100

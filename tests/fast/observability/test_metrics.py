@@ -126,7 +126,7 @@ def test_the_format_follows_the_accept_header():
         assert metrics.page(accept)[0]
 
 
-def filled():
+def populated_metrics():
     """Return metrics with unusual labels and extreme values."""
     metrics = Metrics("1.2.3", "registration")
     metrics.answered('/v1/"odd"\\{x}\n', "GET", 200, 0.01)
@@ -148,7 +148,7 @@ def filled():
     ],
 )
 def test_output_matches_prometheus_client(accept, encode, parse):
-    metrics = filled()
+    metrics = populated_metrics()
     registry = CollectorRegistry(auto_describe=False)
     registry.register(ByLibrary(metrics._families.values()))
     expected_families = list(parse(encode(registry).decode()))

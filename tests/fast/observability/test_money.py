@@ -7,11 +7,17 @@ from dataclasses import dataclass
 from tests.payment_doubles.double import Refused
 from tests.payment_doubles.stripe import KEY
 from tests.support.clock import wall_clock
-from tests.support.house import House, a_house, strong_key
 from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
-from tests.support.observability.troubles import TroubledStripe
-from tests.support.payments.shop import TERMS, begun, bought, came, eventually
+from tests.support.observability.troubles import FaultyStripe
+from tests.support.payments.shop import (
+    TERMS,
+    create_held_order,
+    eventually,
+    start_online_payment,
+    wait_for_status,
+)
+from tests.support.platform import Platform, running_platform, strong_key
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.cli.top.scraping import Page, parsed
 from veltrix.cli.top.view import View
@@ -33,28 +39,28 @@ WEBHOOK = "/payment-notices/stripe/acme"
 
 @dataclass
 class Shop:
-    house: House
-    stripe: TroubledStripe
+    platform: Platform
+    stripe: FaultyStripe
     metrics: Metrics
     event: str
 
     async def checkout(self, name):
-        registration, link = await bought(self.house, self.event, name)
-        return registration, await begun(self.house, link)
+        registration, link = await create_held_order(self.platform, self.event, name)
+        return registration, await start_online_payment(self.platform, link)
 
     async def pay(self, checkout):
         """Pay the checkout, deliver its webhook and return the response status."""
         assert self.stripe.pay(checkout["url"].rpartition("/")[2])
         _, headers, body = self.stripe.notices.pop()
-        return (await self.house.public.post(WEBHOOK, headers=headers, content=body)).status_code
+        return (await self.platform.public.post(WEBHOOK, headers=headers, content=body)).status_code
 
     async def buy_and_refund(self, name):
         registration, checkout = await self.checkout(name)
         await self.pay(checkout)
-        await came(self.house, registration, "confirmed")
+        await wait_for_status(self.platform, registration, "confirmed")
 
         async def is_refunded():
-            response = await self.house.organizer.post(
+            response = await self.platform.organizer.post(
                 f"/v1/registrations/{registration}/refunds",
                 json={"payment": checkout["id"]},
                 headers={"idempotency-key": key},
@@ -69,7 +75,7 @@ class Shop:
         wall_clock.advance(seconds * 1000)
 
     async def value(self, name, **labels):
-        await self.house.service.monitor.measure()
+        await self.platform.service.monitor.measure()
         return total(self.metrics, f"veltrix_{name}", **labels)
 
     async def until_value(self, expected, name, **labels):
@@ -79,41 +85,41 @@ class Shop:
         await eventually(has_value)
 
     async def top(self):
-        await self.house.service.monitor.measure()
+        await self.platform.service.monitor.measure()
         page = Page("http://house", 0.0, parsed(self.metrics.page()[0].decode()), problems=[])
         return [row["problem"] for row in View().frame([page], "now").problems]
 
     async def doctor(self):
-        results = await examine_documents(self.house.documents, self.house.signer, self.house.clock)
+        results = await examine_documents(self.platform.documents, self.platform.signer, self.platform.clock)
         return {
             result.name: (result.state, result.said) for result in results if result.state is not State.OK
         }
 
 
 @asynccontextmanager
-async def a_shop():
-    stripe, metrics = TroubledStripe(), Metrics()
+async def running_shop():
+    stripe, metrics = FaultyStripe(), Metrics()
     provider = Stripe(stripe.url, metrics)
     with closing(stripe):
-        async with a_house(payment_providers={"stripe": provider}, meters=metrics) as house:
-            await house.adopted()
+        async with running_platform(payment_providers={"stripe": provider}, meters=metrics) as platform:
+            await platform.adopted()
             account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
-            assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
-            yield Shop(house, stripe, metrics, await house.open_event(**TERMS))
+            assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
+            yield Shop(platform, stripe, metrics, await platform.open_event(**TERMS))
         await provider.close_connections()
 
 
 async def test_a_healthy_shop_has_no_problems():
     """A buyer is refunded, another abandons the checkout, and strangers post junk."""
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         await shop.buy_and_refund("Ada")
         await shop.checkout("Bob")
         guess = json.dumps({"client_reference_id": "pay_" + "0" * 32})
         with captured() as lines:
             for path in (WEBHOOK, "/payment-notices/stripe/nobody", "/payment-notices/other/acme"):
-                assert (await shop.house.public.post(path, content=guess)).status_code == 404
+                assert (await shop.platform.public.post(path, content=guess)).status_code == 404
         assert [line for line in lines if line["level"] != "debug"] == []
-        await shop.house.service.base.journal.catch_up()
+        await shop.platform.service.base.journal.catch_up()
         webhooks = [
             await shop.value("provider_webhooks_total", outcome=name) for name in ("accepted", "junk")
         ]
@@ -127,7 +133,7 @@ async def test_a_healthy_shop_has_no_problems():
 
 async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
     """The gauge is read from the store, so a restart does not hide failed refunds."""
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         shop.stripe.refuses_refunds = True
         with captured() as lines:
             payments = [await shop.buy_and_refund(name) for name in ("Ada", "Bob")]
@@ -138,7 +144,7 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
         assert state is State.WARNING and payments[0] in message and shop.event in message
 
         path = f"/v1/events/{shop.event}/online-payment-problems/{payments[0]}/dismiss"
-        assert (await shop.house.organizer.post(path, json={})).is_success
+        assert (await shop.platform.organizer.post(path, json={})).is_success
         shop.metrics.refunds_unresolved({})  # as after a restart
         for age, seconds in (("hour", 0), ("days", 3_600), ("older", 3 * 86_400)):
             shop.skip(seconds)
@@ -148,7 +154,7 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
 
 
 async def test_refused_webhooks_are_counted_and_logged_once():
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         checkouts = [(await shop.checkout(name))[1] for name in ("Ada", "Bob", "Cy")]
         shop.stripe.signing_secret = "whsec_other"
         wall_clock.freeze()
@@ -164,32 +170,32 @@ async def test_refused_webhooks_are_counted_and_logged_once():
 
 
 async def test_the_warning_ends_once_a_new_signing_secret_is_accepted():
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         refused, accepted = [(await shop.checkout(name))[1] for name in ("Ada", "Bob")]
         shop.stripe.signing_secret = "whsec_other"
         assert await shop.pay(refused) == 404
         account = {"provider": "stripe", "notice_secret": "whsec_other"}
-        assert (await shop.house.organizer.put("/v1/payment-account", json=account)).is_success
+        assert (await shop.platform.organizer.put("/v1/payment-account", json=account)).is_success
         assert list(await shop.doctor()) == ["refused webhooks of acme"]
         assert await shop.pay(accepted) == 200
         assert list(await shop.doctor()) == []
 
 
 async def test_forged_webhook_with_a_real_payment_id_raises_no_alarm():
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         checkout = (await shop.checkout("Ada"))[1]
-        (payment,) = (await shop.house.organizer.get(f"/v1/events/{shop.event}/online-payments")).json()[
+        (payment,) = (await shop.platform.organizer.get(f"/v1/events/{shop.event}/online-payments")).json()[
             "items"
         ]
-        await shop.house.public.post("/payment-notices/stripe/acme", content=payment["id"])
+        await shop.platform.public.post("/payment-notices/stripe/acme", content=payment["id"])
         assert await shop.pay(checkout) == 200
-        await shop.house.public.post("/payment-notices/stripe/acme", content=payment["id"])
+        await shop.platform.public.post("/payment-notices/stripe/acme", content=payment["id"])
         assert await shop.value("provider_webhooks_total", outcome="junk") == 2
         assert list(await shop.doctor()) == []
 
 
 async def test_provider_outage_is_reported_until_recovery():
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         shop.stripe.is_down = True
         for name in ("Ada", "Bob", "Cy"):
             await shop.checkout(name)
@@ -205,7 +211,7 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
 
     It must end if the provider never recognizes the payments again.
     """
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         refunded = await shop.buy_and_refund("Ada")
         _, abandoned = await shop.checkout("Bob")
 
@@ -221,11 +227,11 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
 
         await eventually(is_stalled)
         shop.skip(3 * 86_400)
-        payments = shop.house.service.features.online_payments
+        payments = shop.platform.service.features.online_payments
 
         async def are_done():
             records = [await payments.records.get("acme", name) for name in (refunded, abandoned["id"])]
-            soon_ms = shop.house.clock.now_ms() + 3_600_000
+            soon_ms = shop.platform.clock.now_ms() + 3_600_000
             return not any(0 < record.document.due_ms < soon_ms for record in records)
 
         await eventually(are_done)
@@ -235,10 +241,10 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
 
 async def test_overdue_job_is_reported_as_stalled():
     """A job stays overdue if, for example, only a newer release knows its kind."""
-    async with a_shop() as shop:
-        await shop.house.service.stop()
-        due_ms = shop.house.clock.now_ms() - 600_000
-        await shop.house.documents.add([Document("acme", "job", "job_1", b"", due_ms, due_ms=due_ms)])
+    async with running_shop() as shop:
+        await shop.platform.service.stop()
+        due_ms = shop.platform.clock.now_ms() - 600_000
+        await shop.platform.documents.add([Document("acme", "job", "job_1", b"", due_ms, due_ms=due_ms)])
         assert await shop.value("oldest_due_seconds", kind="job") >= 600
         assert (await shop.top())[0].startswith("work is stalled: job for 6")
         assert await shop.doctor() == {
@@ -255,8 +261,8 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
     async def fail(_context):
         raise Unavailable("the disk")
 
-    async with a_shop() as shop:
-        runner, key = shop.house.service.jobs, ApiKey("key_1", "acme", frozenset(), "", 0)
+    async with running_shop() as shop:
+        runner, key = shop.platform.service.jobs, ApiKey("key_1", "acme", frozenset(), "", 0)
         kinds = [JobKind(step.__name__, NoProgress, NoProgress, step) for step in (refuse, fail)]
         runner.register(*kinds)
         _, retried = [await runner.start(key, kind, NoProgress()) for kind in kinds]

@@ -11,14 +11,14 @@ from contextlib import suppress
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.ops import audit as audits
 from veltrix.ops.audit import audit
 from veltrix.ports.errors import Mismatch
 
 
-class Watched:
+class SnapshotTrackingLedger:
     """A ledger wrapper that records whether its snapshot is still open."""
 
     def __init__(self, ledger: MemoryLedger, added: int) -> None:
@@ -43,11 +43,11 @@ class Watched:
 @pytest.mark.parametrize(("added", "lost"), [(0, 0), (1, 0), (0, 1)])
 async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(added: int, lost: int) -> None:
     """An open snapshot holds up the server and causes a traceback when the event loop closes."""
-    bench = Bench()
+    bench = ProcessingHarness()
     bench.partition.create(event_spec())
     await bench.run_until_decided(await bench.processor(), await bench.append_asked())
     del bench.log._records[0][len(bench.log._records[0]) - lost :]
-    ledger = Watched(bench.ledger, added)
+    ledger = SnapshotTrackingLedger(bench.ledger, added)
     with suppress(Mismatch):
         report = await audit(bench.log, ledger, lambda part, done, total: None)
         assert report.passed is not (added or lost)
@@ -59,7 +59,7 @@ async def test_audit_reports_progress_and_restores_garbage_collection(
 ) -> None:
     monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
     monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
-    bench = Bench()
+    bench = ProcessingHarness()
     bench.partition.create(event_spec())
     await bench.run_until_decided(await bench.processor(), await bench.append_asked())
     progress: dict[str, list[tuple[int, int]]] = {}

@@ -19,7 +19,7 @@ from veltrix.processing.batch import decide_batch, read_entries
 TERM = Term(1, 1)
 
 
-async def decided_on_logs(recorded, lengths):
+async def replay_across_logs(recorded, lengths):
     """Decide a recording, replacing the log after each length. Returns the last log and the ledger."""
     ledger, partition, steps = MemoryLedger(), recorded.partition, iter(recorded.steps)
     state = PartitionState(partition)
@@ -40,7 +40,7 @@ async def test_recorded_logs_pass_after_their_loss(rules_version, request):
     """The facts alone rebuild every row, under each released rules version."""
     logs = read_recording(path_of(rules_version)).logs
     for recorded in logs[:: 1 if request.config.getoption("--full") else 10]:
-        report = await audit(*await decided_on_logs(recorded, [len(recorded.steps), 0]), lambda *_: None)
+        report = await audit(*await replay_across_logs(recorded, [len(recorded.steps), 0]), lambda *_: None)
         assert report.passed, (recorded.source, report)
         assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
 
@@ -52,7 +52,7 @@ def recorded():
 
 async def test_the_replay_continues_from_the_checkpoint(recorded):
     """Several logs were lost, one of them unused."""
-    report = await audit(*await decided_on_logs(recorded, [20, 0, 20, 20]), lambda *_: None)
+    report = await audit(*await replay_across_logs(recorded, [20, 0, 20, 20]), lambda *_: None)
     assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
 
 
@@ -73,6 +73,6 @@ def change_a_pool(tables, partition):
 )
 async def test_damage_before_the_checkpoint_fails_the_audit(recorded, damage):
     """The checkpoint is verified, not copied."""
-    log, ledger = await decided_on_logs(recorded, [60, 0])
+    log, ledger = await replay_across_logs(recorded, [60, 0])
     damage(ledger._tables, ledger._tables.partitions[recorded.partition])
     assert not (await audit(log, ledger, lambda *_: None)).passed

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace as replace_fields
 
 from tests.support.domain.partition import ORGANIZER
-from tests.support.journal import Sale, a_journal, all_rows, audit_problems, no_rebookings
+from tests.support.journal import Sale, all_rows, audit_problems, create_journal, no_rebookings
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain.commands import Actor, JoinOccurrence, LeaveOccurrence
 from veltrix.domain.limits import NEWEST_RULES
@@ -20,7 +20,7 @@ from veltrix.ports.documents import Document
 from veltrix.ports.journal import Cursor, JournalBatch
 
 
-def paid():
+def paid_sale():
     sale = Sale()
     registration = sale.register("std")
     sale.pay(registration, 10_000)
@@ -29,7 +29,7 @@ def paid():
 
 def half_rebooked():
     """Return a sale in the middle of a rebooking, and the command that completes the rebooking."""
-    sale, old = paid()
+    sale, old = paid_sale()
     new = sale.partition.registration(sale.register("std"))
     sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM)
     handover = sale.partition.registration(old).account.rebooked
@@ -42,7 +42,7 @@ async def problems_with(sale, documents):
 
 
 async def test_a_fact_without_its_entry_is_found():
-    sale, registration = paid()
+    sale, registration = paid_sale()
     sale.ledger.all[-1].fact.entries = ()
     problems, report = await audit_problems(sale.ledger), AuditReport()
     assert problems == [f"the rows of {registration} do not add up to its account"]
@@ -59,8 +59,8 @@ async def test_a_fact_without_its_entry_is_found():
     ],
 )
 async def test_missing_added_or_changed_row_is_detected(damage):
-    (sale, registration), sound, damaged = paid(), MemoryJournal(), MemoryJournal()
-    rows = await all_rows(a_journal(sale.ledger, sound))
+    (sale, registration), sound, damaged = paid_sale(), MemoryJournal(), MemoryJournal()
+    rows = await all_rows(create_journal(sale.ledger, sound))
     await damaged.append(0, Cursor(), (await sound.cursors())[0], JournalBatch(damage(rows)))
     (problem,) = await audit_problems(sale.ledger, damaged)
     assert problem.startswith(f"the stored rows of {registration} are not those of its facts")
@@ -68,8 +68,8 @@ async def test_missing_added_or_changed_row_is_detected(damage):
 
 async def test_store_that_lags_or_awaits_a_rebuild_passes():
     """The next start repairs both conditions."""
-    (sale, registration), store = paid(), MemoryJournal()
-    await all_rows(a_journal(sale.ledger, store))
+    (sale, registration), store = paid_sale(), MemoryJournal()
+    await all_rows(create_journal(sale.ledger, store))
     sale.pay(registration, 500)
     assert await audit_problems(sale.ledger, store) == []
     del sale.ledger.all[-2:]

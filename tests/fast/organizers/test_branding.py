@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.organizers.images import image
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast, shades_of
 
@@ -21,43 +21,43 @@ BRANDING = {
 
 
 async def test_logo_limit_evicts_the_oldest_unused_images():
-    async with a_house() as house:
+    async with running_platform() as platform:
         names = []
         for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 "/v1/images", content=image("PNG", (width, 9)), headers={"content-type": "image/png"}
             )
             names.append(response.json()["id"])
             if width == 1:
-                await house.organizer.put("/v1/branding", json={"logo": names[0]})
-        statuses = [(await house.public.get(f"/images/acme/{name}")).status_code for name in names]
+                await platform.organizer.put("/v1/branding", json={"logo": names[0]})
+        statuses = [(await platform.public.get(f"/images/acme/{name}")).status_code for name in names]
         assert statuses == [200, 404, 404, *[200] * (len(names) - 3)]
 
 
 async def test_public_pages_show_escaped_branding_with_event_overrides():
-    async with a_house() as house:
-        event = await house.open_event()
-        uploaded = await house.organizer.post(
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        uploaded = await platform.organizer.post(
             "/v1/images", content=image("PNG"), headers={"content-type": "image/png"}
         )
         logo = uploaded.json()["id"]
-        saved = await house.organizer.put("/v1/branding", json=BRANDING | {"logo": logo})
-        assert saved.json()["logo_url"] == f"{house.service.settings.base_url}/images/acme/{logo}"
-        assert saved.json() == (await house.organizer.get("/v1/branding")).json()
-        link = (await house.register(event, person("Ada", 2))).json()["link"]
-        offer = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": 1})
+        saved = await platform.organizer.put("/v1/branding", json=BRANDING | {"logo": logo})
+        assert saved.json()["logo_url"] == f"{platform.service.settings.base_url}/images/acme/{logo}"
+        assert saved.json() == (await platform.organizer.get("/v1/branding")).json()
+        link = (await platform.register(event, person("Ada", 2))).json()["link"]
+        offer = await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": 1})
         paths = [f"/e/{event}", f"/r/{link}", f"/r/{link}/change", f"/r/{link}/mail", f"/tickets/{event}"]
         for path in (*paths, f"/o/{offer.json()['offer']}", "/e/acme"):
-            page = " ".join((await house.public.get(path)).text.split())
+            page = " ".join((await platform.public.get(path)).text.split())
             assert f'<img src="/images/acme/{logo}" alt="Müller &amp; &lt;b&gt;Söhne&lt;/b&gt;"' in page, path
             assert 'href="/colours/ffee00.css"' in page
             assert 'href="mailto:events@example.org"' in page
             assert 'href="https://www.example.org/imprint?a=1&amp;b=2"' in page
             assert "<b>Söhne" not in page
-        failed = await house.public.post(f"/r/{link}/cancel", data={"key": "short"})
+        failed = await platform.public.post(f"/r/{link}/cancel", data={"key": "short"})
         assert (failed.status_code, "/colours/ffee00.css" in failed.text) == (400, True)
-        await house.organizer.put(f"/v1/events/{event}/branding", json={"colour": "#aa0000"})
-        page = (await house.public.get(f"/e/{event}")).text
+        await platform.organizer.put(f"/v1/events/{event}/branding", json={"colour": "#aa0000"})
+        page = (await platform.public.get(f"/e/{event}")).text
         assert "/colours/aa0000.css" in page
         assert logo in page
 
@@ -76,8 +76,8 @@ async def test_public_pages_show_escaped_branding_with_event_overrides():
     ],
 )
 async def test_invalid_branding_is_refused_with_the_field_name(field, value):
-    async with a_house() as house:
-        response = await house.organizer.put("/v1/branding", json={field: value})
+    async with running_platform() as platform:
+        response = await platform.organizer.put("/v1/branding", json={field: value})
         assert response.status_code == 422
         assert [error["field"] for error in response.json()["errors"]] == [f"/{field}"]
 
@@ -93,8 +93,8 @@ def test_every_colour_has_enough_contrast_in_light_and_dark_mode():
 
 
 async def test_style_sheet_is_served_only_for_valid_colours():
-    async with a_house() as house:
-        sheet = await house.public.get("/colours/ffee00.css")
+    async with running_platform() as platform:
+        sheet = await platform.public.get("/colours/ffee00.css")
         assert sheet.headers["content-type"].startswith("text/css")
         assert re.findall("#[0-9a-f]{6}", sheet.text)[0] == shades_of("#ffee00").light
-        assert (await house.public.get("/colours/ffee0.css")).status_code == 404
+        assert (await platform.public.get("/colours/ffee0.css")).status_code == 404

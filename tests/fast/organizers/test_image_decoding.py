@@ -16,13 +16,13 @@ HEIC = Path(__file__).parents[2] / "support" / "organizers" / "photo.heic"
 P3_RED, SRGB_RED = (219, 54, 46), (239, 23, 30)
 
 
-def saved(image, image_format, **options):
+def image_bytes(image, image_format, **options):
     file = BytesIO()
     image.save(file, image_format, **options)
     return file.getvalue()
 
 
-def served(content, encode=encode_picture):
+def reencode(content, encode=encode_picture):
     output = BytesIO()
     encode(BytesIO(content), output, "")
     head, _, image = output.getvalue().partition(b"\n")
@@ -54,10 +54,10 @@ def test_colours_are_converted_and_the_location_is_removed(image_format):
     exif = Image.Exif()
     exif[0x8825] = {1: "N", 2: (52.0, 31.0, 0.0)}
     photo = Image.new("RGB", (64, 32), P3_RED)
-    picture = served(
-        saved(photo, image_format, icc_profile=display_p3(), exif=exif.tobytes(), quality=95)
+    picture = reencode(
+        image_bytes(photo, image_format, icc_profile=display_p3(), exif=exif.tobytes(), quality=95)
         if image_format != "TIFF"
-        else saved(photo, image_format, icc_profile=display_p3())
+        else image_bytes(photo, image_format, icc_profile=display_p3())
     )
     assert picture.getpixel((9, 9)) == pytest.approx(SRGB_RED, abs=6)
     assert not {"exif", "icc_profile", "xmp"} & set(picture.info)
@@ -65,7 +65,7 @@ def test_colours_are_converted_and_the_location_is_removed(image_format):
 
 def test_a_heic_photo_is_upright_and_keeps_its_colours():
     """The HEIC file declares its colour space without an ICC profile."""
-    picture = served(HEIC.read_bytes())
+    picture = reencode(HEIC.read_bytes())
     assert picture.size == (32, 64)
     assert picture.getpixel((9, 9)) == pytest.approx(SRGB_RED, abs=8)
     assert not picture.getexif()
@@ -74,8 +74,10 @@ def test_a_heic_photo_is_upright_and_keeps_its_colours():
 @pytest.mark.parametrize("image_format", ["JPEG", "TIFF"])
 def test_cmyk_is_converted_with_its_profile(image_format):
     """Without the profile the colour would be cyan."""
-    flyer = saved(Image.new("CMYK", (32, 32), (255, 0, 0, 0)), image_format, icc_profile=press_profile())
-    colour = served(flyer).getpixel((9, 9))
+    flyer = image_bytes(
+        Image.new("CMYK", (32, 32), (255, 0, 0, 0)), image_format, icc_profile=press_profile()
+    )
+    colour = reencode(flyer).getpixel((9, 9))
     assert max(colour) - min(colour) < 6
 
 
@@ -85,7 +87,7 @@ def test_every_orientation_is_applied_once(image_format, orientation):
     photo, exif = Image.new("L", (64, 32), 255), Image.Exif()
     photo.paste(0, (0, 0, 16, 16))
     exif[0x0112] = photo.getexif()[0x0112] = orientation
-    picture, expected = served(saved(photo, image_format, exif=exif)), ImageOps.exif_transpose(photo)
+    picture, expected = reencode(image_bytes(photo, image_format, exif=exif)), ImageOps.exif_transpose(photo)
     assert picture.size == expected.size
     for corner in ((4, 4), (-4, 4), (4, -4), (-4, -4)):
         assert picture.getpixel(corner)[0] == pytest.approx(expected.getpixel(corner), abs=20)
@@ -111,7 +113,9 @@ def test_every_orientation_is_applied_once(image_format, orientation):
 )
 def test_every_pixel_mode_keeps_its_colour(mode, colour, image_format, options, expected):
     """The trailing bytes imitate the video in a motion photo."""
-    content = saved(Image.new(mode, (2_601, 901), colour), image_format, **options) + b"\0\0\0\x18ftypmp42"
-    logo = served(content, encode_logo).convert("RGBA")
+    content = (
+        image_bytes(Image.new(mode, (2_601, 901), colour), image_format, **options) + b"\0\0\0\x18ftypmp42"
+    )
+    logo = reencode(content, encode_logo).convert("RGBA")
     assert logo.size == (577, 200)
     assert logo.getpixel((0, 0)) == logo.getpixel((576, 199)) == pytest.approx(expected, abs=4)

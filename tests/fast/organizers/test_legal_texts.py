@@ -4,9 +4,9 @@ invoices.
 
 from __future__ import annotations
 
-from tests.support.house import a_house, person
 from tests.support.invoices.business import SELLER
-from tests.support.messaging.accounts import a_post_office, until
+from tests.support.messaging.accounts import mail_account_harness, until
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 
 PATH = "/v1/legal-texts"
@@ -14,50 +14,50 @@ PATH = "/v1/legal-texts"
 
 async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
     """The text is Markdown without HTML. It must survive a client that reads and saves the branding."""
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event()
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event()
         typed = {
             "imprint": {"text": "# Us\n\n**Pottery** <script>x</script>"},
             "terms": {"url": "https://a.example/t"},
         }
-        texts = (await house.organizer.patch(PATH, json=typed)).json()
+        texts = (await platform.organizer.patch(PATH, json=typed)).json()
         assert texts["imprint"]["url"].endswith("/legal/acme/imprint")
         assert (texts["privacy"], texts["terms"]["url"]) == ({"text": "", "url": ""}, "https://a.example/t")
-        branding = (await house.organizer.get("/v1/branding")).json()
+        branding = (await platform.organizer.get("/v1/branding")).json()
         assert branding["imprint"] == texts["imprint"]["url"]
-        await house.organizer.put("/v1/branding", json={name: branding[name] for name in typed})
-        assert (await house.organizer.get(PATH)).json() == texts
-        page = (await house.public.get("/legal/acme/imprint")).text
+        await platform.organizer.put("/v1/branding", json={name: branding[name] for name in typed})
+        assert (await platform.organizer.get(PATH)).json() == texts
+        page = (await platform.public.get("/legal/acme/imprint")).text
         assert "<h2>Us</h2>" in page
         assert ("<b>Pottery</b>" in page, "<script>x" in page) == (True, False)
-        assert 'href="/legal/acme/imprint"' in (await house.public.get(f"/e/{event}")).text
-        await house.register(event, person())
+        assert 'href="/legal/acme/imprint"' in (await platform.public.get(f"/e/{event}")).text
+        await platform.register(event, person())
         await until(office.files)
         assert "http://house/legal/acme/imprint" in office.files()[0].get_body(("plain",)).get_content()
-        await house.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        await platform.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
         for path in ("acme/imprint", "acme/terms", "acme/logo", "other/imprint"):
-            assert (await house.public.get(f"/legal/{path}")).status_code == 404
+            assert (await platform.public.get(f"/legal/{path}")).status_code == 404
 
 
 async def test_invalid_or_overlong_legal_text_is_refused():
-    async with a_house() as house:
+    async with running_platform() as platform:
         longest = "x" * limits.LEGAL_TEXT_MAX_CHARS
-        assert (await house.organizer.patch(PATH, json={"terms": {"text": longest}})).status_code == 200
+        assert (await platform.organizer.patch(PATH, json={"terms": {"text": longest}})).status_code == 200
         for invalid in (
             {"text": longest + "x"},
             {"url": "javascript:x"},
             {"text": "x", "url": "https://a.example"},
         ):
-            assert (await house.organizer.patch(PATH, json={"terms": invalid})).status_code == 422
+            assert (await platform.organizer.patch(PATH, json={"terms": invalid})).status_code == 422
 
 
 async def test_branding_and_invoice_details_share_contact_and_address():
     """A brand name or public address that differs from the invoice details is kept."""
-    async with a_house() as house:
-        client, seller = house.organizer, SELLER | {"email": "one@example.org"}
+    async with running_platform() as platform:
+        client, seller = platform.organizer, SELLER | {"email": "one@example.org"}
 
         async def public_details() -> tuple[str, str, str]:
-            branding = await house.service.base.stores.brandings.find("acme")
+            branding = await platform.service.base.stores.brandings.find("acme")
             return branding.name, branding.contact, branding.address.partition(",")[0]
 
         await client.put("/v1/branding", json={"name": "Brand", "address": "Old Road 1"})
@@ -70,20 +70,20 @@ async def test_branding_and_invoice_details_share_contact_and_address():
 
 
 async def test_manager_changes_the_public_contact_but_not_the_invoice_contact():
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER | {"email": "owner@example.org"})
-        manager = house.client(await house.new_key("write"))
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER | {"email": "owner@example.org"})
+        manager = platform.client(await platform.new_key("write"))
         saved = await manager.put("/v1/branding", json={"contact": "manager@example.org"})
         assert saved.json()["contact"] == "manager@example.org"
-        assert (await house.organizer.get("/v1/invoice-details")).json()["email"] == "owner@example.org"
+        assert (await platform.organizer.get("/v1/invoice-details")).json()["email"] == "owner@example.org"
 
 
 async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch):
     """The previous release cannot serve a typed text, so a rollback would remove the imprint."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-    async with a_house(rules_version=10) as house:
-        typed = await house.organizer.patch(PATH, json={"imprint": {"text": "Us"}})
+    async with running_platform(rules_version=10) as platform:
+        typed = await platform.organizer.patch(PATH, json={"imprint": {"text": "Us"}})
         assert typed.status_code == 503
-        assert (await house.organizer.get("/v1/branding")).json()["imprint"] == ""
-        linked = await house.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        assert (await platform.organizer.get("/v1/branding")).json()["imprint"] == ""
+        linked = await platform.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
         assert linked.status_code == 200

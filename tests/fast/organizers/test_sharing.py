@@ -11,78 +11,78 @@ from PIL import Image
 from pypdfium2.raw import FPDF_PAGEOBJ_IMAGE
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house
+from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT, running_platform
 from veltrix.domain import limits
 
 
-async def choose(client: httpx.AsyncClient, event: str, word: str) -> httpx.Response:
+async def set_short_address(client: httpx.AsyncClient, event: str, word: str) -> httpx.Response:
     return await client.put(f"/v1/events/{event}/short-address", json={"word": word})
 
 
 async def test_current_and_earlier_short_addresses_redirect_ignoring_case():
     """An earlier address may already be printed on a poster."""
-    async with a_house() as house:
-        event = await house.open_event()
-        unset = await house.organizer.get(f"/v1/events/{event}/short-address")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        unset = await platform.organizer.get(f"/v1/events/{event}/short-address")
         assert unset.json() == {"word": None, "url": None}
-        assert (await choose(house.organizer, event, "party")).status_code == 200
-        assert (await choose(house.organizer, event, "Fest-27")).json()["word"] == "fest-27"
+        assert (await set_short_address(platform.organizer, event, "party")).status_code == 200
+        assert (await set_short_address(platform.organizer, event, "Fest-27")).json()["word"] == "fest-27"
         for word in ("party", "FEST-27"):
-            redirect = await house.public.get(f"/s/{word}")
+            redirect = await platform.public.get(f"/s/{word}")
             assert (redirect.status_code, redirect.headers["location"]) == (302, f"/e/{event}")
-        assert (await house.public.get("/s/nothing")).status_code == 404
-        response = await house.organizer.get(f"/v1/events/{event}/short-address")
+        assert (await platform.public.get("/s/nothing")).status_code == 404
+        response = await platform.organizer.get(f"/v1/events/{event}/short-address")
         assert response.json()["url"].endswith("/s/fest-27")
 
 
 @pytest.mark.parametrize("step_ms", [0, -1_000])
 async def test_the_word_chosen_last_is_the_short_address(step_ms):
     """The order must hold within one millisecond, and if the next process's clock is behind."""
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         wall_clock.freeze()
         for word in ("party", "fest", "ball", "party", "fest"):
-            assert (await choose(house.organizer, event, word)).status_code == 200
-            response = await house.organizer.get(f"/v1/events/{event}/short-address")
+            assert (await set_short_address(platform.organizer, event, word)).status_code == 200
+            response = await platform.organizer.get(f"/v1/events/{event}/short-address")
             assert response.json()["word"] == word
             wall_clock.advance(step_ms)
 
 
 async def test_word_is_reusable_only_by_its_organizer_after_cancellation():
-    async with a_house() as house:
-        first, second = await house.open_event(), await house.open_event(slug="next")
-        assert (await choose(house.organizer, first, "party")).status_code == 200
-        other = house.client(await house.new_key("write", "read", organizer="other"))
+    async with running_platform() as platform:
+        first, second = await platform.open_event(), await platform.open_event(slug="next")
+        assert (await set_short_address(platform.organizer, first, "party")).status_code == 200
+        other = platform.client(await platform.new_key("write", "read", organizer="other"))
         other_event = (await other.post("/v1/events", json=EVENT)).json()["id"]
-        for client, event in ((house.organizer, second), (other, other_event)):
-            taken = await choose(client, event, "party")
+        for client, event in ((platform.organizer, second), (other, other_event)):
+            taken = await set_short_address(client, event, "party")
             assert (taken.status_code, taken.json()["errors"][0]["field"]) == (422, "/word")
-        await house.organizer.post(f"/v1/events/{first}/cancel")
-        assert (await choose(other, other_event, "party")).status_code == 422
-        assert (await choose(house.organizer, second, "party")).status_code == 200
-        assert (await house.public.get("/s/party")).headers["location"] == f"/e/{second}"
+        await platform.organizer.post(f"/v1/events/{first}/cancel")
+        assert (await set_short_address(other, other_event, "party")).status_code == 422
+        assert (await set_short_address(platform.organizer, second, "party")).status_code == 200
+        assert (await platform.public.get("/s/party")).headers["location"] == f"/e/{second}"
 
 
 @pytest.mark.parametrize("word", ["a", "-party", "my party", "straße", "a/b", "x" * 40 + "y", ""])
 async def test_invalid_word_is_refused(word):
-    async with a_house() as house:
-        refused = await choose(house.organizer, await house.open_event(), word)
+    async with running_platform() as platform:
+        refused = await set_short_address(platform.organizer, await platform.open_event(), word)
         assert (refused.status_code, refused.json()["errors"][0]["field"]) == (422, "/word")
 
 
 async def test_short_addresses_per_event_are_limited():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         for number in range(limits.SHORT_ADDRESSES_PER_EVENT_MAX):
-            assert (await choose(house.organizer, event, f"party-{number}")).status_code == 200
-        assert (await choose(house.organizer, event, "party-0")).status_code == 200
-        assert (await choose(house.organizer, event, "party")).status_code == 422
+            assert (await set_short_address(platform.organizer, event, f"party-{number}")).status_code == 200
+        assert (await set_short_address(platform.organizer, event, "party-0")).status_code == 200
+        assert (await set_short_address(platform.organizer, event, "party")).status_code == 422
 
 
 async def test_share_page_offers_addresses_qr_code_and_poster():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(slug="summer")
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(slug="summer")
         member = await browser()
         page = await member.open(f"/console/events/{event}/share")
         assert "/e/acme/summer" in page and "/embed.js" in page
@@ -97,21 +97,21 @@ async def test_share_page_offers_addresses_qr_code_and_poster():
 
 
 async def test_a_poster_has_the_events_own_picture():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         path = f"/v1/events/{event}/qr-code?format=pdf"
         photo = io.BytesIO()
         Image.new("RGB", (1200, 800), "#a04010").save(photo, "JPEG")
 
         async def pictures() -> list[tuple[int, int]]:
-            (page,) = pypdfium2.PdfDocument((await house.organizer.get(path)).content)
+            (page,) = pypdfium2.PdfDocument((await platform.organizer.get(path)).content)
             return [image.get_px_size() for image in page.get_objects([FPDF_PAGEOBJ_IMAGE])]
 
         assert await pictures() == []
         headers = {"content-type": "image/jpeg"}
-        upload = await house.organizer.post(
+        upload = await platform.organizer.post(
             "/v1/images?use=picture", content=photo.getvalue(), headers=headers
         )
         assert upload.status_code == 201, upload.text
-        await house.organizer.put(f"/v1/events/{event}/branding", json={"picture": upload.json()["id"]})
+        await platform.organizer.put(f"/v1/events/{event}/branding", json={"picture": upload.json()["id"]})
         assert await pictures() == [(1200, 800)]

@@ -5,33 +5,33 @@ from __future__ import annotations
 import icalendar
 import pytest
 
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 from veltrix.organizers.websites import origin_of
 
 
-def policy(response) -> str:
+def frame_ancestors(response) -> str:
     return response.headers["content-security-policy"].partition("frame-ancestors ")[2]
 
 
 async def test_list_and_calendar_omit_draft_cancelled_and_unlisted_events():
-    async with a_house() as house:
-        shown = await house.open_event(
+    async with running_platform() as platform:
+        shown = await platform.open_event(
             title="Shown", starts_at="2031-05-02T10:00", ends_at="2031-05-02T12:00"
         )
-        await house.open_event(title="Earlier", description="With\nlines, and; signs")
-        hidden = await house.open_event(title="Hidden")
-        cancelled = await house.open_event(title="Cancelled")
-        await house.organizer.post(f"/v1/events/{cancelled}/cancel")
+        await platform.open_event(title="Earlier", description="With\nlines, and; signs")
+        hidden = await platform.open_event(title="Hidden")
+        cancelled = await platform.open_event(title="Cancelled")
+        await platform.organizer.post(f"/v1/events/{cancelled}/cancel")
         body = {"slug": "draft", "title": "Draft", "time_zone": "UTC"}
         times = {"starts_at": "2031-05-01T10:00", "ends_at": "2031-05-01T18:00"}
         tickets = {"pools": [{"key": "a", "capacity": 3}], "categories": [{"key": "a", "title": "A"}]}
-        assert (await house.organizer.post("/v1/events", json=body | times | tickets)).status_code == 201
-        await house.organizer.put("/v1/website", json={"unlisted": [hidden]})
-        page = (await house.public.get("/e/acme")).text
+        assert (await platform.organizer.post("/v1/events", json=body | times | tickets)).status_code == 201
+        await platform.organizer.put("/v1/website", json={"unlisted": [hidden]})
+        page = (await platform.public.get("/e/acme")).text
         titles = ("Earlier", "Shown", "Hidden", "Cancelled", "Draft")
         assert [title for title in titles if f">{title}</a>" in page] == ["Earlier", "Shown"]
         assert page.index("Earlier") < page.index("Shown")
-        feed = await house.public.get("/e/acme/calendar.ics")
+        feed = await platform.public.get("/e/acme/calendar.ics")
         assert feed.headers["content-type"] == "text/calendar; charset=utf-8"
         calendar = icalendar.Calendar.from_ical(feed.content)
         entries = calendar.walk("VEVENT")
@@ -40,28 +40,30 @@ async def test_list_and_calendar_omit_draft_cancelled_and_unlisted_events():
         assert str(entries[1]["uid"]) == shown
         assert entries[1]["dtstart"].dt.isoformat() == "2031-05-02T08:00:00+00:00"
         for path in ("/e/nobody", "/e/nobody/calendar.ics"):
-            assert (await house.public.get(path)).status_code == 404
+            assert (await platform.public.get(path)).status_code == 404
 
 
 async def test_only_embed_pages_can_be_framed_and_only_by_listed_sites():
-    async with a_house() as house:
-        event = await house.open_event()
-        link = (await house.register(event, person())).json()["link"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        link = (await platform.register(event, person())).json()["link"]
         framed = [f"/embed/{event}", f"/embed/{event}/seats"]
         for path in framed:
-            assert policy(await house.public.get(path)) == "'none'"
-        saved = await house.organizer.put(
+            assert frame_ancestors(await platform.public.get(path)) == "'none'"
+        saved = await platform.organizer.put(
             "/v1/website", json={"sites": ["www.example.org/events", "http://localhost:8000"]}
         )
         assert saved.json()["sites"] == ["https://www.example.org", "http://localhost:8000"]
         for path in framed:
-            response = await house.public.get(path)
-            assert policy(response) == "https://www.example.org http://localhost:8000"
+            response = await platform.public.get(path)
+            assert frame_ancestors(response) == "https://www.example.org http://localhost:8000"
             assert "x-frame-options" not in response.headers
             assert "set-cookie" not in response.headers
         for path in (f"/e/{event}", f"/r/{link}", "/e/acme", "/", f"/tickets/{event}"):
-            response = await house.public.get(path)
-            assert (policy(response), response.headers["x-frame-options"]) == ("'none'", "DENY"), path
+            response = await platform.public.get(path)
+            assert (frame_ancestors(response), response.headers["x-frame-options"]) == ("'none'", "DENY"), (
+                path
+            )
 
 
 @pytest.mark.parametrize(
@@ -86,14 +88,14 @@ def test_website_is_reduced_to_its_origin_or_rejected(given, origin):
 
 async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
     """The framed response contains a link, because the private order page cannot be framed."""
-    async with a_house(quick()) as house:
-        event = await house.open_event()
-        assert f'action="/embed/{event}"' in (await house.public.get(f"/embed/{event}?lang=en")).text
-        page = (await house.public.get(f"/embed/{event}?lang=en&step=details")).text
+    async with running_platform(quick()) as platform:
+        event = await platform.open_event()
+        assert f'action="/embed/{event}"' in (await platform.public.get(f"/embed/{event}?lang=en")).text
+        page = (await platform.public.get(f"/embed/{event}?lang=en&step=details")).text
         assert f'action="/e/{event}?lang=en" target="_blank"' in page
         assert f'formaction="/embed/{event}?lang=en" formtarget="_self"' in page
         fields = {"key": "k" * 32, "name": "Ada", "email": "ada@example.org", "s0.category": "std"}
-        response = await house.public.post(f"/embed/{event}?lang=en", data=fields)
+        response = await platform.public.post(f"/embed/{event}?lang=en", data=fields)
         assert response.status_code == 200
         assert 'target="_blank" rel="noopener">Open your order</a>' in response.text
         assert "/r/r1" in response.text

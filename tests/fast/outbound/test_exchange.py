@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.house import until
+from tests.support.platform import until
 from veltrix.domain import limits
 from veltrix.outbound.exchange import Answered, Exchange, Unanswered
 
@@ -127,7 +127,7 @@ async def test_malformed_response_raises_unanswered(response):
         assert not exchange.reusable
 
 
-class Wire:
+class FakeTransport:
     """A transport that discards data and records whether it was closed."""
 
     def __init__(self) -> None:
@@ -158,7 +158,7 @@ def test_arbitrary_bytes_give_a_valid_response_or_raise_unanswered(parts, breaks
 
     async def play() -> None:
         exchange = Exchange()
-        transport = Wire()
+        transport = FakeTransport()
         exchange.connection_made(transport)  # type: ignore[arg-type] # a partial transport
         sending = asyncio.create_task(exchange.send(REQUEST, 15.0))
         await asyncio.sleep(0)

@@ -5,14 +5,14 @@ Simulated time starts on 4 March 2031.
 
 import pytest
 
-from tests.support.house import person
-from tests.support.journal import house_problems
+from tests.support.journal import platform_journal_problems
 from tests.support.outages import in_simulated_time
-from tests.support.payments.refunds import give_back
-from tests.support.payments.restores import a_restored_shop
-from tests.support.tasks.stage import let_review, listed, member
+from tests.support.payments.refunds import cancel_as_attendee
+from tests.support.payments.restores import restorable_shop
+from tests.support.platform import person
+from tests.support.tasks.stage import advance_to_task_review, member, tasks_of_kind
 
-DAY = 24 * 60
+DAY_MINUTES = 24 * 60
 COURSE = {
     "starts_at": "2031-03-10T18:00",
     "ends_at": "2031-04-28T20:00",
@@ -32,16 +32,16 @@ async def _ask_to_cancel(shop):
 @in_simulated_time
 async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, refunds):
     """The course is cancelled after six of its eight evenings."""
-    async with a_restored_shop(**COURSE) as shop:
+    async with restorable_shop(**COURSE) as shop:
         ada = await shop.buy("Ada")
-        await let_review(43 * DAY)
+        await advance_to_task_review(43 * DAY_MINUTES)
         owner = await _ask_to_cancel(shop)
         assert 'value="remaining" checked' in owner.page.text and "remaining days: €45" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": choice})
-        await let_review(7 * DAY)
+        await advance_to_task_review(7 * DAY_MINUTES)
         await shop.settle()
         assert shop.refunds(ada) == refunds
-        assert bool(await listed(shop, "money_kept")) == (not refunds)
+        assert bool(await tasks_of_kind(shop, "money_kept")) == (not refunds)
         assert 'value="day-7" checked' in await shop.console("/actions")
         await shop.post(f"/v1/registrations/{ada.id}/money-returns", from_day="day-7")
         await shop.settle()
@@ -52,60 +52,60 @@ async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, ref
 @in_simulated_time
 async def test_late_joiner_is_refunded_in_proportion_to_their_own_days(prorated, price):
     """Ada joins for four evenings. One is cancelled alone, and two more with the course."""
-    async with a_restored_shop(**COURSE, prorated=prorated) as shop:
-        await let_review(29 * DAY)
-        assert f"€{price // 100}" in (await shop.house.public.get(f"/e/{shop.event}")).text
+    async with restorable_shop(**COURSE, prorated=prorated) as shop:
+        await advance_to_task_review(29 * DAY_MINUTES)
+        assert f"€{price // 100}" in (await shop.platform.public.get(f"/e/{shop.event}")).text
         ada = await shop.buy("Ada")
         assert await shop.balance(ada) == ("confirmed", price)
         await shop.post(f"/v1/events/{shop.event}/days/day-8/cancel", refund=True)
-        await let_review(7 * DAY)
+        await advance_to_task_review(7 * DAY_MINUTES)
         impact = await shop.get(f"/v1/events/{shop.event}/cancellation-impact")
         path = f"/v1/registrations/{ada.id}/money-returns"
-        assert (await shop.house.organizer.post(path, json={"from_day": "day-6"})).is_client_error
+        assert (await shop.platform.organizer.post(path, json={"from_day": "day-6"})).is_client_error
         await shop.post(f"/v1/events/{shop.event}/cancel")
         await shop.post(path, from_day=impact["from_day"])
         await shop.settle()
         assert shop.refunds(ada) == [price // 4, price // 2] and impact["refund_minor"] == price // 2
-        assert f"€{price // 400}" in (page := (await shop.house.public.get(f"/r/{ada.link}")).text)
+        assert f"€{price // 400}" in (page := (await shop.platform.public.get(f"/r/{ada.link}")).text)
         assert "retained" in page and "cancellation fee" not in page
 
 
 async def _paid_elsewhere(shop):
     body = person(arrangement="paid_elsewhere")
-    return (await shop.house.organizer.post(f"/v1/events/{shop.event}/registrations", json=body)).json()
+    return (await shop.platform.organizer.post(f"/v1/events/{shop.event}/registrations", json=body)).json()
 
 
 @in_simulated_time
 async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
-    async with a_restored_shop(**COURSE) as shop:
+    async with restorable_shop(**COURSE) as shop:
         order = (await _paid_elsewhere(shop))["registration"]["id"]
         await shop.post(f"/v1/events/{shop.event}/days/day-8/cancel", refund=True)
-        await let_review()
-        assert await listed(shop, "refunds_elsewhere")
+        await advance_to_task_review()
+        assert await tasks_of_kind(shop, "refunds_elsewhere")
         owner = await member(shop)
         assert "Mark as refunded" in await owner.open(f"/console/events/{shop.event}/people/{order}")
         await owner.send({"action": "mark_refunded"})
-        await let_review()
-        assert not await listed(shop, "refunds_elsewhere")
+        await advance_to_task_review()
+        assert not await tasks_of_kind(shop, "refunds_elsewhere")
         assert "paid elsewhere (€157.50" in (await _ask_to_cancel(shop)).page.text
         await shop.post(f"/v1/events/{shop.event}/cancel")
-        await let_review()
-        assert await listed(shop, "refunds_elsewhere")
+        await advance_to_task_review()
+        assert await tasks_of_kind(shop, "refunds_elsewhere")
         body = {"action": "mark_refunded", "at_once": True}
-        await shop.house.organizer.post(f"/v1/events/{shop.event}/actions", json=body)
-        await let_review()
-        assert not await listed(shop, "refunds_elsewhere")
+        await shop.platform.organizer.post(f"/v1/events/{shop.event}/actions", json=body)
+        await advance_to_task_review()
+        assert not await tasks_of_kind(shop, "refunds_elsewhere")
 
 
 @pytest.mark.parametrize(("hours", "is_owed"), [(24, True), (2000, False)])
 @in_simulated_time
 async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
     """A holder who cancels too late causes no task."""
-    async with a_restored_shop(refund_steps=[{"hours": hours, "percent": 100}]) as shop:
+    async with restorable_shop(refund_steps=[{"hours": hours, "percent": 100}]) as shop:
         order = (await _paid_elsewhere(shop))["registration"]["id"]
-        assert (await give_back(shop.house, shop.house.signer.link(order, 1))).is_success
-        await let_review()
-        assert bool(await listed(shop, "refunds_elsewhere")) is is_owed
+        assert (await cancel_as_attendee(shop.platform, shop.platform.signer.link(order, 1))).is_success
+        await advance_to_task_review()
+        assert bool(await tasks_of_kind(shop, "refunds_elsewhere")) is is_owed
 
 
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
@@ -113,12 +113,12 @@ async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_is_not_due_again(provider, amount, total):
     """The organizer decides about the ticket, and the refund counts towards the promised 80 %."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, amount)
         await shop.settle()
         assert not (await shop.get(f"/v1/registrations/{ada.id}"))["registration"]["payment"]["due_minor"]
-        assert "Pay €" not in (await shop.house.public.get(f"/r/{ada.link}")).text
+        assert "Pay €" not in (await shop.platform.public.get(f"/r/{ada.link}")).text
         assert len(await shop.unaccounted()) == 1
         await shop.post(f"/v1/registrations/{ada.id}/cancel")
         await shop.settle()
@@ -127,18 +127,20 @@ async def test_a_refund_in_the_dashboard_is_not_due_again(provider, amount, tota
 
 @in_simulated_time
 async def test_a_partial_payment_elsewhere_is_to_be_refunded_too():
-    async with a_restored_shop(**COURSE) as shop:
+    async with restorable_shop(**COURSE) as shop:
         rows = "Name,Email,Ticket Type,Amount paid,Status\nAda,ada@example.org,Course,50.00,Partially paid\n"
         path = f"/v1/events/{shop.event}"
-        await shop.house.organizer.post(f"{path}/imports", content=rows, headers={"content-type": "text/csv"})
+        await shop.platform.organizer.post(
+            f"{path}/imports", content=rows, headers={"content-type": "text/csv"}
+        )
         assert (await shop.get(f"{path}/cancellation-impact"))["elsewhere_minor"] == 5000
 
 
 @in_simulated_time
 async def test_the_suggested_refund_leaves_out_disputed_money():
-    async with a_restored_shop(**COURSE) as shop:
+    async with restorable_shop(**COURSE) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
-        await let_review(43 * DAY)
+        await advance_to_task_review(43 * DAY_MINUTES)
         shop.double.dispute(bo.page)
         await shop.settle()
         assert (await shop.get(f"/v1/events/{shop.event}/cancellation-impact"))["unsent_minor"] == 4500
@@ -146,10 +148,10 @@ async def test_the_suggested_refund_leaves_out_disputed_money():
         assert "remaining days: €45 (orders: 1)" in owner.page.text
         assert "€45 for the remaining days, or €180 for all days" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         await shop.settle()
         assert (shop.refunds(ada), shop.refunds(bo)) == ([4500], [])
-        page = (await shop.house.public.get(f"/r/{bo.link}")).text
+        page = (await shop.platform.public.get(f"/r/{bo.link}")).text
         assert "€180 charged back" in page and "retained" not in page and "dates are left" not in page
         assert "dates left" not in await shop.console()
 
@@ -157,37 +159,37 @@ async def test_the_suggested_refund_leaves_out_disputed_money():
 @in_simulated_time
 async def test_a_lost_dispute_outlasts_the_cancellation_of_its_course():
     """If the chargeback is reversed later, the organizer decides about the refund."""
-    async with a_restored_shop("mollie", **COURSE) as shop:
+    async with restorable_shop("mollie", **COURSE) as shop:
         ada, _ = await shop.buy("Ada"), await shop.buy("Bo")
-        await let_review(43 * DAY)
+        await advance_to_task_review(43 * DAY_MINUTES)
         shop.double.dispute(ada.page)
         await shop.settle()
         owner = await _ask_to_cancel(shop)
         assert "Cancelling writes off €180" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         assert "lost_disputes" in await shop.tasks()
         assert "is written off" in await shop.console("/payments")
         shop.double.win_dispute(ada.page)
         await shop.settle()
-        await let_review(7 * DAY)
+        await advance_to_task_review(7 * DAY_MINUTES)
         assert (shop.refunds(ada), await shop.tasks() & {"lost_disputes", "money_kept"}) == (
             [],
             {"money_kept"},
         )
         await shop.post(f"/v1/registrations/{ada.id}/money-returns", from_day="day-7")
         await shop.settle()
-        assert (shop.refunds(ada), await house_problems(shop.house)) == ([4500], [])
+        assert (shop.refunds(ada), await platform_journal_problems(shop.platform)) == ([4500], [])
 
 
 @in_simulated_time
 async def test_a_chargeback_of_past_days_after_the_cancellation_is_a_task():
-    async with a_restored_shop("mollie", **COURSE) as shop:
+    async with restorable_shop("mollie", **COURSE) as shop:
         ada = await shop.buy("Ada")
-        await let_review(43 * DAY)
+        await advance_to_task_review(43 * DAY_MINUTES)
         owner = await _ask_to_cancel(shop)
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         shop.double.dispute(ada.page)
         await shop.settle()
         assert "lost_disputes" in await shop.tasks()

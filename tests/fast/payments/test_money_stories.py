@@ -30,7 +30,7 @@ ADMISSION_SEEDS = (48, 50, 72, 78, 105)
 CHANGED_AFTER_PREVIEW_SEED = 103
 
 
-class Faulty:
+class FaultyTransport:
     """A transport whose requests go through `fault`."""
 
     def __init__(self, transport, fault):
@@ -109,7 +109,7 @@ def test_a_story_can_be_replayed():
 def test_transport_fault_is_detected_and_the_story_is_shrunk(fault, law, action):
 
     def play_faulty(seed, steps=None):
-        return run_in_process(seed, lambda transport: play(Faulty(transport, fault), seed, steps))
+        return run_in_process(seed, lambda transport: play(FaultyTransport(transport, fault), seed, steps))
 
     story = next(
         story

@@ -1,7 +1,7 @@
 """Recording payments manually and from bank statements, and when they confirm a registration."""
 
-from tests.support.house import a_house, person
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import person, running_platform
 
 GERMAN = """"Umsätze Girokonto";;;;
 Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
@@ -13,47 +13,55 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 
 
 async def test_full_payment_confirms_and_overpayment_is_owed_back():
-    async with a_house() as house:
-        event = await house.open_event(**TERMS)
-        registration = await paid_by_transfer(house, event, "Ada")
+    async with running_platform() as platform:
+        event = await platform.open_event(**TERMS)
+        registration = await order_by_transfer(platform, event, "Ada")
         path = f"/v1/registrations/{registration['id']}/payments"
 
         async def pay(amount):
-            after = (await house.organizer.post(path, json={"amount_minor": amount})).json()["registration"]
+            after = (await platform.organizer.post(path, json={"amount_minor": amount})).json()[
+                "registration"
+            ]
             return after["status"], after["payment"]["due_minor"]
 
         assert await pay(1000) == ("held", 1500)
         assert await pay(2000) == ("confirmed", -500)
-        payment = (await house.organizer.get(f"/v1/registrations/{registration['id']}")).json()[
+        payment = (await platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()[
             "registration"
         ]["payment"]
         assert [(row["source"], row["amount_minor"]) for row in payment["money"]] == [
             ("by_hand", 1000), ("by_hand", 2000),
         ]  # fmt: skip
-        listed = (await house.organizer.get(f"/v1/events/{registration['event']}/payments")).json()["items"]
+        listed = (await platform.organizer.get(f"/v1/events/{registration['event']}/payments")).json()[
+            "items"
+        ]
         assert [(row["name"], row["amount_minor"]) for row in listed] == [("Ada", 2000), ("Ada", 1000)]
         assert await pay(-500) == ("confirmed", 0)
-        sums = (await house.organizer.get(f"/v1/events/{registration['event']}/summary")).json()["payments"]
+        sums = (await platform.organizer.get(f"/v1/events/{registration['event']}/summary")).json()[
+            "payments"
+        ]
         assert (sums["paid_minor"], sums["received"], sums["returned_minor"]) == (
             2500,
             {"by_hand": 3000},
             500,
         )
-        listed = (await house.organizer.get(f"/v1/events/{registration['event']}/payments")).json()["items"]
+        listed = (await platform.organizer.get(f"/v1/events/{registration['event']}/payments")).json()[
+            "items"
+        ]
         assert [row["amount_minor"] for row in listed] == [-500, 2000, 1000]
-        refused = await house.organizer.post(path, json={"amount_minor": -2501})
+        refused = await platform.organizer.post(path, json={"amount_minor": -2501})
         assert refused.json()["refusal"] == "payment_refused"
 
 
 async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
-    async with a_house() as house:
+    async with running_platform() as platform:
         free = {"key": "free", "pools": ["main"]}
-        event = await house.open_event(
+        event = await platform.open_event(
             **TERMS, categories=[{"key": "std", "price": {"amount_minor": 2500}}, free]
         )
-        created = (await house.register(event, person("Ada", payment="at_door"))).json()["registration"]
+        created = (await platform.register(event, person("Ada", payment="at_door"))).json()["registration"]
         assert (created["status"], created["payment"]["due_minor"]) == ("confirmed", 2500)
-        created = (await house.register(event, person("Bo", category="free", payment="transfer"))).json()
+        created = (await platform.register(event, person("Bo", category="free", payment="transfer"))).json()
         assert (created["registration"]["status"], created["registration"]["payment"]["due_minor"]) == (
             "confirmed",
             0,
@@ -61,9 +69,12 @@ async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
 
 
 async def test_statement_is_matched_by_mangled_references_and_recorded_once():
-    async with a_house() as house:
-        event = await house.open_event(**TERMS)
-        ada, bo = await paid_by_transfer(house, event, "Ada"), await paid_by_transfer(house, event, "Bo", 2)
+    async with running_platform() as platform:
+        event = await platform.open_event(**TERMS)
+        ada, bo = (
+            await order_by_transfer(platform, event, "Ada"),
+            await order_by_transfer(platform, event, "Bo", 2),
+        )
         broken = bo["payment"]["reference"].lower().replace("-", " ")
         text = GERMAN.format(
             first=ada["payment"]["reference"],
@@ -73,7 +84,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
         path, headers = f"/v1/events/{event}/payments", {"content-type": "text/csv"}
 
         async def results(query=""):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 path + query, content=text.encode("cp1252"), headers=headers
             )
             assert response.status_code == 200, response.text
@@ -83,7 +94,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
         assert await results("?dry_run=true") == [(3, "would_record"), (5, "would_record"), (6, "unmatched")]
         assert await results() == expected
         assert await results() == [(3, "known"), (5, "known"), (6, "unmatched")]
-        listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [(row["status"], row["payment"]["due_minor"]) for row in listed] == [("confirmed", 0)] * 2
         assert "Löwe" not in str(listed), "the payer's name is not stored in the clear"
 
@@ -92,9 +103,9 @@ PENDING = "Buchungstag;Verwendungszweck;Betrag;Info\n04.01.2031;{};25,00;{}\n"
 
 
 async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows():
-    async with a_house() as house:
-        event = await house.open_event(**TERMS)
-        ada = await paid_by_transfer(house, event, "Ada")
+    async with running_platform() as platform:
+        event = await platform.open_event(**TERMS)
+        ada = await order_by_transfer(platform, event, "Ada")
         reference = ada["payment"]["reference"]
         statement = (
             f":60F:C310103EUR0,00\n:61:3101040104C25,NTRFNONREF\n:86:{reference}\n:62F:C310104EUR25,00\n"
@@ -107,19 +118,19 @@ async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows()
             booked.replace("Umsatz gebucht", "thanks"),
             statement,
         ):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 f"/v1/events/{event}/payments", content=file, headers={"content-type": "text/plain"}
             )
             results.append([row["result"] for row in response.json()["payments"]])
         assert results == [[], ["recorded"], ["known"], ["known"]]
-        after = (await house.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
+        after = (await platform.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
         assert after["payment"]["paid_minor"] == 2500
 
 
 async def test_a_file_without_amounts_is_explained():
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event(**TERMS)}/payments"
-        response = await house.organizer.post(
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(**TERMS)}/payments"
+        response = await platform.organizer.post(
             path, content=b"a,b\n1,2\n", headers={"content-type": "text/csv"}
         )
         assert (response.status_code, response.json()["errors"][0]["field"]) == (422, "/amount")

@@ -5,19 +5,26 @@ import re
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
-from tests.support.payments.refund_files import Office
-from tests.support.payments.refunds import STEPS, failed, give_back, gone_back, paid, refund_recorded
+from tests.support.payments.refund_files import RefundFileClient
+from tests.support.payments.refunds import (
+    STEPS,
+    buy_online,
+    cancel_as_attendee,
+    fail_first_refund,
+    wait_for_recorded_refund,
+    wait_for_refund,
+)
 from tests.support.payments.shop import (
-    a_shop,
-    begun,
-    bought,
+    buy_in_test_mode,
+    create_held_order,
     eventually,
-    noticed,
-    practised,
-    refund_is,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_refund_state,
 )
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.site.order_page import read, sums
 from veltrix.domain import limits
 from veltrix.organizers.bulk.actions import BulkActions
@@ -29,197 +36,199 @@ PRICED = {
 
 
 async def test_cancellation_automatically_refunds_the_advertised_share():
-    async with a_shop(**STEPS) as (house, provider, event):
+    async with online_shop(**STEPS) as (platform, provider, event):
         for step in ("tickets", "details"):
-            assert (await house.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
-        registration, link, payment = await paid(house, provider, event)
-        assert "refund until" not in await read(house, f"/r/{link}")
-        page = await read(house, f"/r/{link}/cancel")
+            assert (await platform.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
+        registration, link, payment = await buy_online(platform, provider, event)
+        assert "refund until" not in await read(platform, f"/r/{link}")
+        page = await read(platform, f"/r/{link}/cancel")
         assert "You get €12.50 back To your card or online account." in page
         assert ("The cancellation fee is €12.50." in page, "50% refund until" in page) == (True, True)
-        view = (await give_back(house, link)).json()["registration"]
+        view = (await cancel_as_attendee(platform, link)).json()["registration"]
         assert (view["payment"]["total_minor"], view["payment"]["due_minor"]) == (1250, -1250)
-        await gone_back(provider, payment, 1250)
+        await wait_for_refund(provider, payment, 1250)
 
         async def settled():
-            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
             return view["payment"]["due_minor"] == 0
 
         await eventually(settled)
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert sums(page) == {"Fee": "€12.50", "Paid": "€25.00", "Refunded": "€12.50"}
 
 
 async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_rest_open():
-    async with a_shop(**STEPS) as (house, provider, event):
-        registration, link, payment = await paid(house, provider, event)
-        await house.organizer.post(f"/v1/registrations/{registration}/cancel")
-        await refund_recorded(house, provider, payment, 1250)
-        text = html.unescape((await house.public.get(f"/r/{link}?lang=en")).text)
+    async with online_shop(**STEPS) as (platform, provider, event):
+        registration, link, payment = await buy_online(platform, provider, event)
+        await platform.organizer.post(f"/v1/registrations/{registration}/cancel")
+        await wait_for_recorded_refund(platform, provider, payment, 1250)
+        text = html.unescape((await platform.public.get(f"/r/{link}?lang=en")).text)
         assert sums(text)["Not decided yet"] == "€12.50"
         assert "that was promised" not in text
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{registration}/money-returns", headers={"idempotency-key": strong_key()}
         )
-        await gone_back(provider, payment, 2500)
+        await wait_for_refund(provider, payment, 2500)
 
 
 async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS, **STEPS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS, **STEPS))
         ada = await office.paid("Ada")
         await office.cancel(ada)
-        page = await house.public.get(f"/r/{house.service.base.signer.link(ada['id'], 1)}?lang=en")
+        page = await platform.public.get(f"/r/{platform.service.base.signer.link(ada['id'], 1)}?lang=en")
         assert sums(page.text)["You get back"] == "€12.50"
 
 
 async def test_order_total_includes_the_cancellation_fee():
-    async with a_shop(**STEPS) as (house, provider, event):
-        _, link, payment = await paid(house, provider, event, "Ada", 2)
-        assert "kept of tickets" not in (await house.public.get(f"/r/{link}?lang=en")).text
-        await give_back(house, link, seat=2)
-        await refund_recorded(house, provider, payment, 1250)
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
+    async with online_shop(**STEPS) as (platform, provider, event):
+        _, link, payment = await buy_online(platform, provider, event, "Ada", 2)
+        assert "kept of tickets" not in (await platform.public.get(f"/r/{link}?lang=en")).text
+        await cancel_as_attendee(platform, link, seat=2)
+        await wait_for_recorded_refund(platform, provider, payment, 1250)
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert sums(page)["Fee"] == "€12.50"
-        assert "Total €37.50" in await read(house, f"/r/{link}/details")
+        assert "Total €37.50" in await read(platform, f"/r/{link}/details")
 
 
 async def test_stricter_terms_do_not_apply_to_earlier_buyers():
-    async with a_shop(**STEPS) as (house, provider, event):
-        _, link, payment = await paid(house, provider, event)
-        changed = await house.organizer.patch(
+    async with online_shop(**STEPS) as (platform, provider, event):
+        _, link, payment = await buy_online(platform, provider, event)
+        changed = await platform.organizer.patch(
             f"/v1/events/{event}", json={"refund_steps": [], "returning": False}
         )
         assert changed.status_code == 200, changed.text
-        assert "You get €12.50 back" in await read(house, f"/r/{link}/cancel")
-        assert (await give_back(house, link)).status_code == 200
-        await gone_back(provider, payment, 1250)
+        assert "You get €12.50 back" in await read(platform, f"/r/{link}/cancel")
+        assert (await cancel_as_attendee(platform, link)).status_code == 200
+        await wait_for_refund(provider, payment, 1250)
 
 
 async def test_page_shows_regular_terms_after_the_full_refund_period_of_a_move():
     """Otherwise buyers would think that all refunds end with that two-week period."""
-    async with a_shop(**STEPS) as (house, provider, event):
-        _, link, _ = await paid(house, provider, event)
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        page = (await house.public.get(f"/r/{link}/cancel?lang=en")).text
+    async with online_shop(**STEPS) as (platform, provider, event):
+        _, link, _ = await buy_online(platform, provider, event)
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
+        page = (await platform.public.get(f"/r/{link}/cancel?lang=en")).text
         assert re.search(r"you get a full refund until [^.]+\. 50% refund until", page)
 
 
 async def test_venue_change_grants_earlier_buyers_a_full_refund():
     """The organizer can opt out with `full_refund_until=None`, for example to correct a typo."""
-    async with a_shop(returning=False) as (house, provider, event):
+    async with online_shop(returning=False) as (platform, provider, event):
         path = f"/v1/events/{event}"
-        response = await house.organizer.patch(path, json={"venue": "Barn"})
+        response = await platform.organizer.patch(path, json={"venue": "Barn"})
         assert response.json()["full_refund_until"] is None, "there are no buyers yet"
-        _, link, payment = await paid(house, provider, event)
-        response = await house.organizer.patch(path, json={"venue": "Old Barn", "full_refund_until": None})
+        _, link, payment = await buy_online(platform, provider, event)
+        response = await platform.organizer.patch(path, json={"venue": "Old Barn", "full_refund_until": None})
         assert response.json()["full_refund_until"] is None
-        assert (await give_back(house, link)).status_code == 403
-        response = await house.organizer.patch(path, json={"venue": "New Barn"})
+        assert (await cancel_as_attendee(platform, link)).status_code == 403
+        response = await platform.organizer.patch(path, json={"venue": "New Barn"})
         assert response.json()["full_refund_until"]
-        response = await house.organizer.patch(path, json={"seats_per_registration": 3})
+        response = await platform.organizer.patch(path, json={"seats_per_registration": 3})
         assert response.json()["full_refund_until"]
-        page = (await house.public.get(f"/r/{link}/cancel?lang=en")).text
+        page = (await platform.public.get(f"/r/{link}/cancel?lang=en")).text
         assert ("you get a full refund" in page, "% refund" in page) == (True, False)
-        _, late_link, _ = await paid(house, provider, event, "Bo")
-        assert (await give_back(house, late_link)).status_code == 403
-        assert (await give_back(house, link)).status_code == 200
-        await gone_back(provider, payment, 2500)
+        _, late_link, _ = await buy_online(platform, provider, event, "Bo")
+        assert (await cancel_as_attendee(platform, late_link)).status_code == 403
+        assert (await cancel_as_attendee(platform, link)).status_code == 200
+        await wait_for_refund(provider, payment, 2500)
 
 
 @pytest.mark.parametrize(("at_once", "result"), [(True, "done"), (False, "changed")])
 async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monkeypatch, at_once, result):
     """Cancelling an event corrects invoices while the job runs, which must not prevent any refund."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**PRICED)
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**PRICED)
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         path = f"/v1/registrations/{registration_id}"
-        await house.organizer.post(f"{path}/payments", json={"amount_minor": 500})
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 500})
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         plan = BulkActions._plan_chunk
 
         async def changed_before(self, running):
-            assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 100})).is_success
+            assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 100})).is_success
             return await plan(self, running)
 
         monkeypatch.setattr(BulkActions, "_plan_chunk", changed_before)
         action = {"action": "return_money", "at_once": at_once}
-        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=action)).json()["id"]
+        job = (await platform.organizer.post(f"/v1/events/{event}/actions", json=action)).json()["id"]
         if not at_once:
-            await house.organizer.post(f"/v1/jobs/{job}/begin", json={})
+            await platform.organizer.post(f"/v1/jobs/{job}/begin", json={})
 
         async def counts():
-            view = (await house.organizer.get(f"/v1/jobs/{job}")).json()
+            view = (await platform.organizer.get(f"/v1/jobs/{job}")).json()
             return view["status"] == "done" and view["counts"]
 
         assert await eventually(counts) == {result: 1}
-        payment = (await house.organizer.get(path)).json()["registration"]["payment"]
+        payment = (await platform.organizer.get(path)).json()["registration"]["payment"]
         assert (payment["total_minor"] == 0) is at_once
 
 
 async def test_bulk_refund_of_a_cancelled_event_covers_online_and_bank_payments():
     """Online payments are refunded automatically. A bank refund stays owed until it is recorded."""
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
-    async with a_shop(payment={"online": {}, "transfer": transfer}) as (house, provider, event):
-        _, _, payment = await paid(house, provider, event)
-        created = (await house.register(event, person("Bo") | {"payment": "transfer"})).json()
+    async with online_shop(payment={"online": {}, "transfer": transfer}) as (platform, provider, event):
+        _, _, payment = await buy_online(platform, provider, event)
+        created = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()
         bo = f"/v1/registrations/{created['registration']['id']}"
-        await house.organizer.post(f"{bo}/payments", json={"amount_minor": 2500, "source": "transfer"})
-        await house.register(event, person("Cy") | {"payment": "transfer"})
+        await platform.organizer.post(f"{bo}/payments", json={"amount_minor": 2500, "source": "transfer"})
+        await platform.register(event, person("Cy") | {"payment": "transfer"})
 
         async def previewed():
-            job = await house.organizer.post(f"/v1/events/{event}/actions", json={"action": "return_money"})
+            job = await platform.organizer.post(
+                f"/v1/events/{event}/actions", json={"action": "return_money"}
+            )
             assert job.status_code == 201, job.text
 
             async def ready():
-                view = (await house.organizer.get(f"/v1/jobs/{job.json()['id']}")).json()
+                view = (await platform.organizer.get(f"/v1/jobs/{job.json()['id']}")).json()
                 return view["status"] == "preview" and view
 
             return await eventually(ready)
 
         assert (await previewed())["total"] == 0
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
 
         async def counted():
-            sums = (await house.organizer.get(f"/v1/events/{event}/summary")).json()["payments"]
+            sums = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["payments"]
             return (sums["payers"], sums["returnable_minor"]) == (2, 5000)
 
         await eventually(counted)
         job = await previewed()
         assert (job["total"], job["give_back_minor"]) == (2, 5000)
-        await house.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
+        await platform.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
 
         async def done():
-            view = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
+            view = (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()
             return view["status"] == "done" and view["counts"] == {"done": 2}
 
         await eventually(done)
-        await gone_back(provider, payment, 2500)
+        await wait_for_refund(provider, payment, 2500)
 
         async def owed():
-            return (await house.organizer.get(bo)).json()["registration"]["payment"]["due_minor"] == -2500
+            return (await platform.organizer.get(bo)).json()["registration"]["payment"]["due_minor"] == -2500
 
         await eventually(owed)
-        await house.organizer.post(f"{bo}/payments", json={"amount_minor": -2500, "source": "transfer"})
-        assert (await house.organizer.get(bo)).json()["registration"]["payment"]["due_minor"] == 0
+        await platform.organizer.post(f"{bo}/payments", json={"amount_minor": -2500, "source": "transfer"})
+        assert (await platform.organizer.get(bo)).json()["registration"]["payment"]["due_minor"] == 0
 
 
 async def test_payment_for_a_cancelled_event_is_refunded():
-    async with a_shop() as (house, provider, event):
-        _, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with online_shop() as (platform, provider, event):
+        _, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
-        await noticed(house, payment)
-        await gone_back(provider, payment, 2500)
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
+        await send_payment_webhook(platform, payment)
+        await wait_for_refund(provider, payment, 2500)
 
 
 async def test_failed_refund_stays_listed_until_returned_in_another_way():
     """The refund must not be resent, even if a webhook arrives before the payment record has the failure."""
-    async with a_shop(**STEPS) as (house, provider, event):
-        registration, link, payment = await paid(house, provider, event)
-        payments = house.service.features.online_payments
+    async with online_shop(**STEPS) as (platform, provider, event):
+        registration, link, payment = await buy_online(platform, provider, event)
+        payments = platform.service.features.online_payments
         submit, disturbed = payments.refunds._submit, []
 
         async def with_a_notice(record, command, part):
@@ -229,22 +238,22 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
             return settled
 
         payments.refunds._submit = with_a_notice
-        assert (await give_back(house, link)).status_code == 200
-        await gone_back(provider, payment, 1250)
-        await refund_is(house, event, f"{payment}-1", "on_its_way", "done")
-        problem = await failed(house, provider, event, payment)
+        assert (await cancel_as_attendee(platform, link)).status_code == 200
+        await wait_for_refund(provider, payment, 1250)
+        await wait_for_refund_state(platform, event, f"{payment}-1", "on_its_way", "done")
+        problem = await fail_first_refund(platform, provider, event, payment)
         path = f"/v1/events/{event}/online-payment-problems"
 
         async def listed():
-            return (await house.organizer.get(path)).json()["items"]
+            return (await platform.organizer.get(path)).json()["items"]
 
         async def due_minor():
-            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
             return view["payment"]["due_minor"]
 
         assert [refund["state"] for refund in problem["refunds"]] == ["failed"]
         assert await due_minor() == -1250
-        response = await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
+        response = await platform.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
         assert response.status_code == 200, response.text
         assert (await listed(), await due_minor()) == ([], 0)
 
@@ -252,114 +261,116 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
 @pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])
 async def test_refund_returned_in_another_way_counts_once(recorded, returned):
     """The organizer may record it, dismiss the problem, or both. Another ticket is still refunded in full."""
-    async with a_shop(**STEPS) as (house, provider, event):
-        registration, link, payment = await paid(house, provider, event, "Ada", 2)
+    async with online_shop(**STEPS) as (platform, provider, event):
+        registration, link, payment = await buy_online(platform, provider, event, "Ada", 2)
         path = f"/v1/registrations/{registration}"
-        seats = (await house.organizer.get(path)).json()["registration"]["seats"]
-        await give_back(house, link, seats[0]["number"])
-        await gone_back(provider, payment, 1250)
-        await failed(house, provider, event, payment)
+        seats = (await platform.organizer.get(path)).json()["registration"]["seats"]
+        await cancel_as_attendee(platform, link, seats[0]["number"])
+        await wait_for_refund(provider, payment, 1250)
+        await fail_first_refund(platform, provider, event, payment)
         if recorded:
-            assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -1250})).is_success
+            assert (
+                await platform.organizer.post(f"{path}/payments", json={"amount_minor": -1250})
+            ).is_success
         problems = f"/v1/events/{event}/online-payment-problems"
         if returned is not None:
-            await house.organizer.post(f"{problems}/{payment}/dismiss", json={"returned": returned})
-        assert (await house.organizer.get(problems)).json()["items"] == []
-        (view,) = (await house.organizer.get(f"{path}/online-payments")).json()["items"]
+            await platform.organizer.post(f"{problems}/{payment}/dismiss", json={"returned": returned})
+        assert (await platform.organizer.get(problems)).json()["items"] == []
+        (view,) = (await platform.organizer.get(f"{path}/online-payments")).json()["items"]
         assert not view["refunds"][0]["owed"]
-        assert (await house.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
-        await give_back(house, link)
-        await gone_back(provider, payment, 1250)
+        assert (await platform.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
+        await cancel_as_attendee(platform, link)
+        await wait_for_refund(provider, payment, 1250)
 
 
 @pytest.mark.parametrize("cause", ["given back", "paid again by transfer"])
 async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
-    async with a_shop(**STEPS) as (house, provider, event):
-        registration, link, payment = await paid(house, provider, event)
-        records = house.service.features.online_payments.records
+    async with online_shop(**STEPS) as (platform, provider, event):
+        registration, link, payment = await buy_online(platform, provider, event)
+        records = platform.service.features.online_payments.records
 
         async def rests():
-            return (await records.get("acme", payment)).document.due_ms > house.clock.now_ms() + 3_600_000
+            return (await records.get("acme", payment)).document.due_ms > platform.clock.now_ms() + 3_600_000
 
         await eventually(rests)
-        follower, learn = house.service._facts, house.service.features.online_payments.learn
+        follower, learn = platform.service._facts, platform.service.features.online_payments.learn
         assert learn in follower._on_fact
         follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
         if cause == "given back":
-            response = await give_back(house, link)
+            response = await cancel_as_attendee(platform, link)
         else:
             path = f"/v1/registrations/{registration}/payments"
-            response = await house.organizer.post(path, json={"amount_minor": 2500})
+            response = await platform.organizer.post(path, json={"amount_minor": 2500})
         assert response.status_code == 200, response.text
         record = await records.get("acme", payment)
-        assert 0 < record.document.due_ms <= house.clock.now_ms() + 60_000
+        assert 0 < record.document.due_ms <= platform.clock.now_ms() + 60_000
 
 
 async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatch):
     """Rules version 11 would refund the full price."""
-    async with a_shop(rules_version=11) as (house, provider, event):
-        ada, _, payment = await paid(house, provider, event)
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+    async with online_shop(rules_version=11) as (platform, provider, event):
+        ada, _, payment = await buy_online(platform, provider, event)
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         single = f"/v1/registrations/{ada}/money-returns"
         for path, body in ((single, {}), (f"/v1/events/{event}/actions", {"action": "return_part"})):
-            response = await house.organizer.post(path, json=body | {"percent": 20})
+            response = await platform.organizer.post(path, json=body | {"percent": 20})
             assert response.json()["type"].endswith("upgrade_in_progress")
-        await house.adopt_newest_rules()
-        assert (await house.organizer.post(single, json={"percent": 20})).is_success
-        await gone_back(provider, payment, 500)
+        await platform.adopt_newest_rules()
+        assert (await platform.organizer.post(single, json={"percent": 20})).is_success
+        await wait_for_refund(provider, payment, 500)
 
 
 async def test_partial_bulk_refund_lowers_the_price_and_keeps_tickets_valid():
-    async with a_shop(payment={"online": {}, "at_door": True}) as (house, provider, event):
-        ada, _, payment = await paid(house, provider, event)
-        created = (await house.register(event, person("Bo") | {"payment": "at_door"})).json()
+    async with online_shop(payment={"online": {}, "at_door": True}) as (platform, provider, event):
+        ada, _, payment = await buy_online(platform, provider, event)
+        created = (await platform.register(event, person("Bo") | {"payment": "at_door"})).json()
         bo = created["registration"]["id"]
-        await house.organizer.post(f"/v1/registrations/{bo}/payments", json={"amount_minor": 2500})
-        await house.register(event, person("Cy") | {"payment": "at_door"})
+        await platform.organizer.post(f"/v1/registrations/{bo}/payments", json={"amount_minor": 2500})
+        await platform.register(event, person("Cy") | {"payment": "at_door"})
         action = {"action": "return_part"}
-        missing = await house.organizer.post(f"/v1/events/{event}/actions", json=action)
+        missing = await platform.organizer.post(f"/v1/events/{event}/actions", json=action)
         assert missing.json()["errors"][0]["field"] == "/percent"
         job = (
-            await house.organizer.post(f"/v1/events/{event}/actions", json=action | {"percent": 20})
+            await platform.organizer.post(f"/v1/events/{event}/actions", json=action | {"percent": 20})
         ).json()
 
         async def is_now(status):
-            view = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
+            view = (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()
             return view["status"] == status and view
 
         preview = await eventually(lambda: is_now("preview"))
         assert (preview["total"], preview["give_back_minor"]) == (2, 1000)
-        await house.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
+        await platform.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
         assert (await eventually(lambda: is_now("done")))["counts"] == {"done": 2}
-        await gone_back(provider, payment, 500)
+        await wait_for_refund(provider, payment, 500)
         for registration, due_minor in ((ada, 0), (bo, -500)):
 
             async def settled(path=f"/v1/registrations/{registration}", due_minor=due_minor):
-                view = (await house.organizer.get(path)).json()["registration"]
+                view = (await platform.organizer.get(path)).json()["registration"]
                 return (view["status"], view["payment"]["due_minor"]) == ("confirmed", due_minor)
 
             await eventually(settled)
 
 
 async def test_late_payment_for_a_cancelled_event_is_refunded_despite_a_transfer():
-    async with a_shop() as (house, provider, event):
-        buyer, link = await bought(house, event, seats=2)
-        payment = (await begun(house, link))["id"]
+    async with online_shop() as (platform, provider, event):
+        buyer, link = await create_held_order(platform, event, seats=2)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        seats = (await house.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
+        seats = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
         transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
-        passed = await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
+        passed = await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
         assert passed.is_success, passed.text
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
-        await noticed(house, payment)
-        await gone_back(provider, payment, 5000)
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
+        await send_payment_webhook(platform, payment)
+        await wait_for_refund(provider, payment, 5000)
 
 
 async def test_test_mode_payments_are_totalled_separately():
-    async with a_shop() as (house, provider, event):
-        await paid(house, provider, event)
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        await practised(house, event, "Bo")
-        sums = (await house.organizer.get(f"/v1/events/{event}/payment-books")).json()["items"]
+    async with online_shop() as (platform, provider, event):
+        await buy_online(platform, provider, event)
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        await buy_in_test_mode(platform, event, "Bo")
+        sums = (await platform.organizer.get(f"/v1/events/{event}/payment-books")).json()["items"]
         assert [(row.get("practice"), row["paid_minor"]) for row in sums] == [(None, 2500), (True, 2500)]

@@ -10,18 +10,18 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.invitations import a_host, opened
+from tests.support.console.browsing import running_console
+from tests.support.invitations import parse_mail, running_host
 from tests.support.outages import in_simulated_time
 from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
 from veltrix.domain import limits
 
-CLASS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
+SIXTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
 SMALL = SALE | {"pools": [{"key": "main", "capacity": 16}], "unpaid_limit": {"mailbox_seats": 4}}
-ROOM = SALE | {"pools": [{"key": "main", "capacity": 20}]}
+TWENTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 20}]}
 
 
-async def let_brief_holds_end():
+async def expire_provisional_holds():
     asyncio.get_running_loop().now_s += limits.PROVISIONAL_HOLD_S
     await asyncio.sleep(30)
 
@@ -31,7 +31,7 @@ async def mail_to(host, name, words):
 
     def texts():
         mails = [mail for mail in host.mailbox.sent.values() if mail.recipient == f"{name}@example.org"]
-        return [text for mail in mails if words in (text := opened(mail.content).text)]
+        return [text for mail in mails if words in (text := parse_mail(mail.content).text)]
 
     async def has_arrived():
         return texts()
@@ -46,56 +46,60 @@ async def mailed_link(host, name):
 
 
 async def confirm(host, link, code):
-    return await post(host.house, f"/v1/registrations/{link}/confirm", {"mail_code": code})
+    return await post(host.platform, f"/v1/registrations/{link}/confirm", {"mail_code": code})
 
 
-async def summary(house, event):
-    return (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+async def summary(platform, event):
+    return (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
 
 
 @pytest.mark.parametrize(("method", "status"), [("transfer", "held"), ("at_door", "confirmed")])
 @in_simulated_time
 async def test_class_on_one_network_buys_all_seats_by_confirming_mails(method, status):
     """The first 18 orders are within the allowance of 30% and need no confirmation."""
-    async with a_host(**CLASS) as host:
+    async with running_host(**SIXTY_SEATS) as host:
         for number in range(60):
-            created = (await order(host.house, host.event, f"S{number}", seats=1, payment=method)).json()
+            created = (await order(host.platform, host.event, f"S{number}", seats=1, payment=method)).json()
             assert created["registration"].get("needs_mail_code", False) == (number >= 18)
             if number >= 18:
                 assert (await confirm(host, *await mailed_link(host, f"s{number}"))).is_success
         assert await mail_to(host, "s59", "DE89" if method == "transfer" else "T1")
-        await let_brief_holds_end()
-        totals = await summary(host.house, host.event)
+        await expire_provisional_holds()
+        totals = await summary(host.platform, host.event)
         assert (totals["registrations"], totals["suspicious_groups"]) == ({status: 60}, [])
 
 
 @in_simulated_time
 async def test_invented_addresses_keep_only_the_allowance():
     """Neither the order link, another order's code, nor a GET of the mailed link confirms an order."""
-    async with a_host(**CLASS) as host:
-        house = host.house
-        responses = [await order(house, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)]
+    async with running_host(**SIXTY_SEATS) as host:
+        platform = host.platform
+        responses = [
+            await order(platform, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)
+        ]
         assert [result(response) for response in responses] == ["accepted"] * 10 + ["network_unpaid"]
         link, code = await mailed_link(host, "g9")
         assert "DE89" not in await mail_to(host, "g9", code)
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await platform.public.get(f"/r/{link}")).text
         assert "Please confirm your e-mail address" in page
         assert not any(secret in page + responses[9].text for secret in (code, "DE89 3704"))
-        assert code in (await house.public.get(f"/r/{link}?code={code}")).text
-        assert result(await post(house, f"/v1/registrations/{link}/confirm", {})) == "organizer_must_confirm"
+        assert code in (await platform.public.get(f"/r/{link}?code={code}")).text
+        assert (
+            result(await post(platform, f"/v1/registrations/{link}/confirm", {})) == "organizer_must_confirm"
+        )
         assert (await confirm(host, responses[8].json()["link"], code)).status_code == 422
-        await let_brief_holds_end()
+        await expire_provisional_holds()
         assert result(await confirm(host, link, code)) == "not_held"
         assert await mail_to(host, "g9", "address wasn’t confirmed")
-        assert (await summary(house, host.event))["registrations"]["held"] == 6
+        assert (await summary(platform, host.event))["registrations"]["held"] == 6
 
 
 @in_simulated_time
 async def test_the_button_confirms_and_shows_the_account():
-    async with a_host(**SMALL) as host:
+    async with running_host(**SMALL) as host:
         for name in ("Ada", "Bo"):
-            await order(host.house, host.event, name, payment="transfer")
-        (link, code), public = await mailed_link(host, "bo"), host.house.public
+            await order(host.platform, host.event, name, payment="transfer")
+        (link, code), public = await mailed_link(host, "bo"), host.platform.public
         page = await public.get(f"/r/{link}?code={code}")
         fields = dict(re.findall(r'type="hidden"\s+name="(\w+)"\s+value="([^"]*)"', page.text))
         assert (await public.post(f"/r/{link}/confirm", data=fields)).status_code == 303
@@ -105,12 +109,12 @@ async def test_the_button_confirms_and_shows_the_account():
 @in_simulated_time
 async def test_an_order_counts_for_the_mailbox_that_confirms_it():
     """Orders under invented addresses cannot be passed on to one real mailbox and confirmed there."""
-    async with a_host(**SMALL) as host:
-        await order(host.house, host.event, "Real", payment="at_door")
-        created = (await order(host.house, host.event, "Invented", payment="at_door")).json()
+    async with running_host(**SMALL) as host:
+        await order(host.platform, host.event, "Real", payment="at_door")
+        created = (await order(host.platform, host.event, "Invented", payment="at_door")).json()
         contact = {"contact": {"name": "Real", "email": "real+2@example.org"}}
         path = f"/v1/registrations/{created['registration']['id']}"
-        assert (await host.house.organizer.post(f"{path}/transfer", json=contact)).is_success
+        assert (await host.platform.organizer.post(f"{path}/transfer", json=contact)).is_success
         assert result(await confirm(host, *await mailed_link(host, "real+2"))) == "mailbox_unpaid"
 
 
@@ -120,42 +124,44 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
 
     Erased people are excluded.
     """
-    async with a_host(**CLASS | {"unpaid_limit": {"network_percent": 50}}) as host:
-        house = host.house
+    async with running_host(**SIXTY_SEATS | {"unpaid_limit": {"network_percent": 50}}) as host:
+        platform = host.platform
         for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
-            await order(house, host.event, name, seats=seats, payment="transfer")
-        erasure = await house.organizer.post(f"{host.base}/erasures", json={"email": "s0@example.org"})
+            await order(platform, host.event, name, seats=seats, payment="transfer")
+        erasure = await platform.organizer.post(f"{host.base}/erasures", json={"email": "s0@example.org"})
         assert erasure.is_success
         await asyncio.sleep(5)
-        network, mailbox = (await summary(house, host.event))["suspicious_groups"]
+        network, mailbox = (await summary(platform, host.event))["suspicious_groups"]
         assert (network["reason"], network["orders"]) == ("network", 12)
         assert (mailbox["reason"], mailbox["seats"]) == ("mailbox", 9)
         body = {"action": "release_unpaid", "people": {"suspicious": mailbox["id"]}, "at_once": True}
-        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
+        await host.wait_for_job(
+            (await platform.organizer.post(f"{host.base}/actions", json=body)).json()["id"]
+        )
         assert "Already sent the money?" in await mail_to(host, "greedy+1", "many unpaid orders")
-        assert (await summary(house, host.event))["registrations"] == {"held": 13, "cancelled": 3}
+        assert (await summary(platform, host.event))["registrations"] == {"held": 13, "cancelled": 3}
 
 
 async def test_count_of_refused_orders_survives_a_restart():
     """Without a mail server, orders beyond the allowance are refused."""
-    async with a_console(NO_MAIL) as (house, _, browser):
-        event, member = await house.open_event(**SMALL), await browser()
+    async with running_console(NO_MAIL) as (platform, _, browser):
+        event, member = await platform.open_event(**SMALL), await browser()
         for name in ("Ada", "Bo"):
-            await order(house, event, name)
-        await house.pause()
-        await house.decide()
-        await order(house, event, "Cy")
+            await order(platform, event, name)
+        await platform.pause()
+        await platform.decide()
+        await order(platform, event, "Cy")
         assert "2 attempts to order were turned away" in await member.open(f"/console/events/{event}")
 
 
-async def a_class(host, method):
+async def order_as_class(host, method):
     """Place six orders within the allowance and three beyond.
 
     Return the bulk action that asks the six to confirm.
     """
     for number in range(9):
-        await order(host.house, host.event, f"S{number}", seats=1, payment=method)
-    (group,) = (await summary(host.house, host.event))["suspicious_groups"]
+        await order(host.platform, host.event, f"S{number}", seats=1, payment=method)
+    (group,) = (await summary(host.platform, host.event))["suspicious_groups"]
     assert group["orders"] == 6
     return {"action": "ask_to_confirm", "people": {"suspicious": group["id"]}, "at_once": True}
 
@@ -164,52 +170,58 @@ async def a_class(host, method):
 @in_simulated_time
 async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, days):
     """Buyers have one day, or four if they pay by bank transfer."""
-    async with a_host(**ROOM) as host:
-        house, body = host.house, await a_class(host, method)
-        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
-        assert (await summary(house, host.event))["suspicious_groups"] == []
-        await let_brief_holds_end()
-        assert (await summary(house, host.event))["registrations"] == {"held": 6, "expired": 3}
+    async with running_host(**TWENTY_SEATS) as host:
+        platform, body = host.platform, await order_as_class(host, method)
+        await host.wait_for_job(
+            (await platform.organizer.post(f"{host.base}/actions", json=body)).json()["id"]
+        )
+        assert (await summary(platform, host.event))["suspicious_groups"] == []
+        await expire_provisional_holds()
+        assert (await summary(platform, host.event))["registrations"] == {"held": 6, "expired": 3}
         for name in ("s0", "s1"):
             assert (await confirm(host, *await mailed_link(host, name))).is_success
         asyncio.get_running_loop().now_s += days * 24 * 3600
         await asyncio.sleep(30)
-        assert (await summary(house, host.event))["registrations"] == {status: 2, "expired": 7}
+        assert (await summary(platform, host.event))["registrations"] == {status: 2, "expired": 7}
         assert await mail_to(host, "s2", "address wasn’t confirmed")
 
 
 @in_simulated_time
 async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
     """The page still shows the account, and money that was sent before a weekend arrives in time."""
-    async with a_host(**ROOM) as host:
-        house, body = host.house, await a_class(host, "transfer")
-        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
+    async with running_host(**TWENTY_SEATS) as host:
+        platform, body = host.platform, await order_as_class(host, "transfer")
+        await host.wait_for_job(
+            (await platform.organizer.post(f"{host.base}/actions", json=body)).json()["id"]
+        )
         mail = await mail_to(host, "s0", "?code=")
         assert all(words in mail for words in ("earlier deadline", "Already sent the money?"))
         assert "ignore" not in mail
         link, _ = await mailed_link(host, "s0")
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await platform.public.get(f"/r/{link}")).text
         assert all(words in page for words in ("confirm your e-mail address", "even if you", "DE89 3704"))
         asyncio.get_running_loop().now_s += 3.9 * 24 * 3600
         await asyncio.sleep(30)
-        assert (await summary(house, host.event))["registrations"] == {"held": 6, "expired": 3}
+        assert (await summary(platform, host.event))["registrations"] == {"held": 6, "expired": 3}
 
 
 @in_simulated_time
 async def test_a_wrong_code_is_pointed_out():
     """Otherwise the page would only ask again to open the link."""
-    async with a_host(**SMALL) as host:
-        responses = [await order(host.house, host.event, name, payment="transfer") for name in ("Ada", "Bo")]
-        path, public = f"/r/{responses[1].json()['link']}", host.house.public
+    async with running_host(**SMALL) as host:
+        responses = [
+            await order(host.platform, host.event, name, payment="transfer") for name in ("Ada", "Bo")
+        ]
+        path, public = f"/r/{responses[1].json()['link']}", host.platform.public
         assert "link in the latest e-mail" in (await public.get(f"{path}?code=wrong")).text
         assert "link in the latest e-mail" not in (await public.get(path)).text
 
 
 async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmation():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**ROOM), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**TWENTY_SEATS), await browser()
         for number in range(7):
-            await order(house, event, f"S{number}", seats=1, payment="transfer")
+            await order(platform, event, f"S{number}", seats=1, payment="transfer")
         people = f"/console/events/{event}/people"
         assert (await member.open(people)).count("e-mail not confirmed") == 1
         page = await member.open(f"{people}?suspicious=true")
@@ -220,11 +232,11 @@ async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmati
 
 
 async def test_requesting_confirmation_needs_a_mail_account_and_an_organizer():
-    async with a_console(NO_MAIL) as (house, _, _):
-        created = (await order(house, await house.open_event(**ROOM), "Ada")).json()
+    async with running_console(NO_MAIL) as (platform, _, _):
+        created = (await order(platform, await platform.open_event(**TWENTY_SEATS), "Ada")).json()
         body, path = {"unless_confirmed": True}, f"/v1/registrations/{created['registration']['id']}/cancel"
-        assert result(await house.organizer.post(path, json=body)) == "no_mail_account"
+        assert result(await platform.organizer.post(path, json=body)) == "no_mail_account"
         assert (
-            result(await post(house, f"/v1/registrations/{created['link']}/cancel", body))
+            result(await post(platform, f"/v1/registrations/{created['link']}/cancel", body))
             == "organizers_only"
         )

@@ -4,11 +4,11 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, local_today, person, strong_key
+from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TERMS, begin_bank_refund
-from tests.support.registrations.history import mail
-from tests.support.series.date_changes import a_course, take
+from tests.support.platform import local_today, person, running_platform, strong_key
+from tests.support.registrations.history import record_mail_notices
+from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from veltrix.domain.decider import NEWEST_RULES
 
 BOB = {"name": "Bob", "email": "bob@example.org"}
@@ -16,20 +16,20 @@ PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
 HALF = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
-async def open_event(house, **changes):
+async def open_event(platform, **changes):
     categories = [
         {"key": key, "pools": ["main"], "price": {"amount_minor": minor, "currency": "EUR"}}
         for key, minor in PRICES.items()
     ]
-    event = await house.open_event(**TERMS | changes)
-    changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
+    event = await platform.open_event(**TERMS | changes)
+    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
     assert changed.is_success, changed.text
     return event
 
 
-async def act(house, ref, action, **body):
+async def act(platform, ref, action, **body):
     """Post an action as the organizer, or as the holder if `ref` is a link, and return the registration."""
-    client = house.organizer if ref.startswith("reg_") else house.public
+    client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.post(
         f"/v1/registrations/{ref}/{action}", json=body, headers={"idempotency-key": strong_key()}
     )
@@ -37,23 +37,23 @@ async def act(house, ref, action, **body):
     return response.json()["registration"]
 
 
-async def order(house, event, seats=1, category="std", *, paid=True):
+async def create_order(platform, event, seats=1, category="std", *, paid=True):
     """Register Ada and return the registration's id and link."""
-    body = (await house.register(event, person("Ada", seats, category, payment="transfer"))).json()
+    body = (await platform.register(event, person("Ada", seats, category, payment="transfer"))).json()
     registration = body["registration"]
     if paid:
         await act(
-            house, registration["id"], "payments", amount_minor=PRICES[category] * seats, reference="Ada's"
+            platform, registration["id"], "payments", amount_minor=PRICES[category] * seats, reference="Ada's"
         )
     return registration["id"], body["link"]
 
 
-async def read(house, ref):
-    return (await house.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
+async def read(platform, ref):
+    return (await platform.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
 
 
-async def items(house, path):
-    return (await house.organizer.get(path)).json()["items"]
+async def items(platform, path):
+    return (await platform.organizer.get(path)).json()["items"]
 
 
 def amounts(registration):
@@ -68,24 +68,24 @@ def amounts(registration):
 
 async def test_instalments_with_one_reference_are_listed_on_their_own_days():
     """A reversal without a payment id applies to the newest instalment."""
-    async with a_house() as house:
-        event = await open_event(house)
-        ada, _ = await order(house, event, paid=False)
+    async with running_platform() as platform:
+        event = await open_event(platform)
+        ada, _ = await create_order(platform, event, paid=False)
         days = [(local_today() - timedelta(days=ago)).isoformat() for ago in (40, 5)]
         for day in days:
-            await act(house, ada, "payments", amount_minor=2000, reference="rate", day=day)
-        rows = await items(house, f"/v1/events/{event}/payments")
+            await act(platform, ada, "payments", amount_minor=2000, reference="rate", day=day)
+        rows = await items(platform, f"/v1/events/{event}/payments")
         assert [(row["day"], row["amount_minor"]) for row in rows] == [(days[1], 2000), (days[0], 2000)]
-        payment = (await read(house, ada))["payment"]
+        payment = (await read(platform, ada))["payment"]
         assert [money["id"] for money in payment["money"]] == [rows[1]["id"], rows[0]["id"]]
         assert payment["reversible_minor"] == 2000
 
         too_much = {"amount_minor": -2001, "mistaken": True}
-        refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json=too_much)
+        refused = await platform.organizer.post(f"/v1/registrations/{ada}/payments", json=too_much)
         assert refused.status_code == 422
-        await act(house, ada, "payments", amount_minor=-2000, mistaken=True)
-        assert [row["day"] for row in await items(house, f"/v1/events/{event}/payments")] == days[:1]
-        history = await items(house, f"/v1/registrations/{ada}/history")
+        await act(platform, ada, "payments", amount_minor=-2000, mistaken=True)
+        assert [row["day"] for row in await items(platform, f"/v1/events/{event}/payments")] == days[:1]
+        history = await items(platform, f"/v1/registrations/{ada}/history")
         movements = [
             (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
         ]
@@ -102,9 +102,9 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
 )
 async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expected):
     """The difference is a fee, is refunded in part, or waits for the organizer."""
-    async with a_house() as house:
-        _, link = await order(house, await open_event(house, **terms), category="vip")
-        assert amounts(await act(house, link, "move", seat=1, category="kid")) == expected | {"paid": 7000}
+    async with running_platform() as platform:
+        _, link = await create_order(platform, await open_event(platform, **terms), category="vip")
+        assert amounts(await act(platform, link, "move", seat=1, category="kid")) == expected | {"paid": 7000}
 
 
 @pytest.mark.parametrize(
@@ -119,108 +119,112 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
     ],
 )
 async def test_organizer_keeps_or_refunds_the_price_difference(action, expected, texts):
-    async with a_console() as (house, _, browser):
-        event = await open_event(house)
-        ada, link = await order(house, event, category="vip")
-        await act(house, link, "move", seat=1, category="kid")
+    async with running_console() as (platform, _, browser):
+        event = await open_event(platform)
+        ada, link = await create_order(platform, event, category="vip")
+        await act(platform, link, "move", seat=1, category="kid")
         owner, path = await browser(), f"/console/events/{event}/people/{ada}"
         text = await owner.open(path)
         assert "Refund €50, or keep it?" in text
         assert "Grant refund" in text
         assert "Create refund file" not in text
         await owner.send({"action": action, "sure": "yes"})
-        assert amounts(await read(house, link)) == expected | {"paid": 7000}
-        await mail(house)
+        assert amounts(await read(platform, link)) == expected | {"paid": 7000}
+        await record_mail_notices(platform)
         text = await owner.open(path)
         assert all(part in text for part in texts)
 
 
 async def test_a_transferred_ticket_takes_only_its_own_money():
     """The buyer's debt stays with her, and her payment is still listed once."""
-    async with a_house() as house:
-        event = await open_event(house)
-        ada, link = await order(house, event, 2)
-        await act(house, ada, "move", seat=1, category="vip")
-        await act(house, link, "transfer", seat=2, contact=BOB)
-        people = await items(house, f"/v1/events/{event}/registrations")
+    async with running_platform() as platform:
+        event = await open_event(platform)
+        ada, link = await create_order(platform, event, 2)
+        await act(platform, ada, "move", seat=1, category="vip")
+        await act(platform, link, "transfer", seat=2, contact=BOB)
+        people = await items(platform, f"/v1/events/{event}/registrations")
         assert {row["contact"]["name"]: row["payment"]["due_minor"] for row in people} == {
             "Ada": 3000,
             "Bob": 0,
         }
         assert len({row["order"] for row in people}) == 2
-        rows = await items(house, f"/v1/events/{event}/payments")
+        rows = await items(platform, f"/v1/events/{event}/payments")
         assert [(row["name"], row["amount_minor"]) for row in rows] == [("Ada", 8000)]
-        (money,) = (await read(house, people[1]["id"]))["payment"]["money"]
+        (money,) = (await read(platform, people[1]["id"]))["payment"]["money"]
         assert (money["id"], money["amount_minor"], money["paid_by"]["name"]) == (rows[0]["id"], 4000, "Ada")
 
 
 async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
-    async with a_console() as (house, _, browser):
-        event = await open_event(house, **HALF)
-        ada, link = await order(house, event, 3)
-        await act(house, link, "cancel", seat=3)
-        await act(house, ada, "payments", amount_minor=-500, reference="to Ada")
-        await act(house, link, "transfer", contact=BOB)
-        bobs_link = house.service.base.signer.link(ada, 2)
-        holder_view = await read(house, bobs_link)
+    async with running_console() as (platform, _, browser):
+        event = await open_event(platform, **HALF)
+        ada, link = await create_order(platform, event, 3)
+        await act(platform, link, "cancel", seat=3)
+        await act(platform, ada, "payments", amount_minor=-500, reference="to Ada")
+        await act(platform, link, "transfer", contact=BOB)
+        bobs_link = platform.service.base.signer.link(ada, 2)
+        holder_view = await read(platform, bobs_link)
         assert (amounts(holder_view), holder_view["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
         assert "order" not in holder_view
-        assert amounts(await read(house, ada)) == {
+        assert amounts(await read(platform, ada)) == {
             "reversible": 11500,
             "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
             "previous_holders": 1500,
         }  # fmt: skip
-        assert amounts(await act(house, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
+        assert amounts(await act(platform, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
         owner = await browser()
         assert "€35 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
 
         for email, expected in ((BOB["email"], []), (person("Ada")["contact"]["email"], [3500])):
-            erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
+            erased = await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
             assert [refund["amount_minor"] for refund in erased.json().get("not_returned", ())] == expected
 
 
 async def test_nothing_is_due_for_a_cancelled_event():
-    async with a_house() as house:
-        event = await open_event(house)
-        ada, link = await order(house, event, paid=False)
+    async with running_platform() as platform:
+        event = await open_event(platform)
+        ada, link = await create_order(platform, event, paid=False)
 
         async def due():
-            (row,) = await items(house, f"/v1/events/{event}/registrations")
-            summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
-            balances = [view["payment"] for view in (await read(house, ada), await read(house, link), row)]
+            (row,) = await items(platform, f"/v1/events/{event}/registrations")
+            summary = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
+            balances = [
+                view["payment"] for view in (await read(platform, ada), await read(platform, link), row)
+            ]
             return {balance["due_minor"] for balance in (*balances, summary["payments"])}
 
         assert await due() == {4000}
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
         assert await due() == {0}
 
 
 async def test_refund_in_progress_cannot_also_be_recorded_manually():
-    async with a_console() as (house, _, browser):
-        event = await open_event(house)
-        ada, _ = await order(house, event)
-        await act(house, ada, "payments", amount_minor=500)
-        history = await items(house, f"/v1/registrations/{ada}/history")
-        await begin_bank_refund(house, ada, 500)
-        assert await items(house, f"/v1/registrations/{ada}/history") == history
+    async with running_console() as (platform, _, browser):
+        event = await open_event(platform)
+        ada, _ = await create_order(platform, event)
+        await act(platform, ada, "payments", amount_minor=500)
+        history = await items(platform, f"/v1/registrations/{ada}/history")
+        await begin_bank_refund(platform, ada, 500)
+        assert await items(platform, f"/v1/registrations/{ada}/history") == history
         text = await (await browser()).open(f"/console/events/{event}/people/{ada}")
         assert "Being refunded" in text
         assert "Record refund" not in text
-        refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": -500})
+        refused = await platform.organizer.post(
+            f"/v1/registrations/{ada}/payments", json={"amount_minor": -500}
+        )
         assert (refused.status_code, refused.json()["refusal"]) == (409, "refund_in_progress")
 
 
 async def test_a_payment_stays_listed_once_after_a_rebooking():
-    async with a_house() as house:
+    async with running_platform() as platform:
         categories = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
-        _, events = await a_course(house, categories=categories, **TERMS)
-        ada, link = await order(house, events[0])
-        assert (await take(house, link, events[1])).status_code == 303
-        listed = [await items(house, f"/v1/events/{event}/payments") for event in events[:2]]
+        _, events = await create_rebookable_series(platform, categories=categories, **TERMS)
+        ada, link = await create_order(platform, events[0])
+        assert (await submit_date_change(platform, link, events[1])).status_code == 303
+        listed = [await items(platform, f"/v1/events/{event}/payments") for event in events[:2]]
         assert [[row["amount_minor"] for row in rows] for rows in listed] == [[4000], []]
-        summary = (await house.organizer.get(f"/v1/events/{events[1]}/summary")).json()
+        summary = (await platform.organizer.get(f"/v1/events/{events[1]}/summary")).json()
         assert summary["payments"]["paid_minor"] == 4000
-        history = await items(house, f"/v1/registrations/{ada}/history")
+        history = await items(platform, f"/v1/registrations/{ada}/history")
         movements = [
             (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
         ]
@@ -229,11 +233,11 @@ async def test_a_payment_stays_listed_once_after_a_rebooking():
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_version):
-    async with a_house(rules_version=rules_version) as house:
-        event = await open_event(house)
-        ada, _ = await order(house, event)
-        await act(house, ada, "payments", amount_minor=-500)
-        door = house.client(await house.new_key("door"))
+    async with running_platform(rules_version=rules_version) as platform:
+        event = await open_event(platform)
+        ada, _ = await create_order(platform, event)
+        await act(platform, ada, "payments", amount_minor=-500)
+        door = platform.client(await platform.new_key("door"))
         cash = {"registration": ada, "amount_minor": 500}
         for body, due_minor in ((cash | {"scan_id": "a"}, 0), (cash | {"scan_id": "b", "undo": True}, 500)):
             response = await door.post(f"/v1/events/{event}/door-payments", json=body)
@@ -241,8 +245,8 @@ async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_vers
         sale = {"category": "std", "scan_id": "c", "paid": True}
         for body in (sale, sale | {"undo": True}):
             response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
-        assert amounts(await read(house, response.json()["registration"])) == {}
-        assert [row["amount_minor"] for row in await items(house, f"/v1/events/{event}/payments")] == [
+        assert amounts(await read(platform, response.json()["registration"])) == {}
+        assert [row["amount_minor"] for row in await items(platform, f"/v1/events/{event}/payments")] == [
             -500,
             4000,
         ]

@@ -16,7 +16,7 @@ from veltrix.planning.inputs import Recovery
 CALM, ORDERS, PAGES = (3, 0.05), (500, 0.0), (0, 0.9)
 
 
-def platform(*samples):
+def activity_reader(*samples):
     """Return a reader that reports one (commands, CPU seconds) sample per call, and then `CALM`."""
     totals, upcoming = [Activity(0, 0, 0)], [(0, 0), *samples]
 
@@ -41,12 +41,14 @@ async def test_rush_of_orders_or_page_views_prevents_or_cancels_the_work(rush, c
             steps.append("ended")
 
     with pytest.raises(RushError):
-        await unless_rush(platform(*[CALM] * calm_s, rush), work, every_s=0.001)
+        await unless_rush(activity_reader(*[CALM] * calm_s, rush), work, every_s=0.001)
     assert steps == expected
 
 
 async def test_work_completes_under_normal_load():
-    assert await unless_rush(platform(), lambda: asyncio.sleep(0.005, "costs"), every_s=0.001) == "costs"
+    assert (
+        await unless_rush(activity_reader(), lambda: asyncio.sleep(0.005, "costs"), every_s=0.001) == "costs"
+    )
 
 
 def test_the_published_times_are_the_longest_of_the_manual():

@@ -22,13 +22,13 @@ SEEDS = range(60)
 PLAIN = replace(SETUP, tls=Tls.NONE, cores=8)
 
 
-def only(**costs):
+def costs_with_only(**costs):
     """Return costs that are zero except for the given ones."""
     zero_costs = {field.name: Cost() for field in fields(Costs) if field.type == "Cost"}
     return replace(COSTS, **zero_costs | {"mail_s": 0.0} | costs)
 
 
-def drawn(seed):
+def random_scenario(seed):
     random = Random(seed)
     situation = Situation(
         people=round(10 ** random.uniform(0, 5.5)),
@@ -58,7 +58,7 @@ def drawn(seed):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_people_are_conserved(seed):
     """Everybody gets one answer, no earlier than they arrive, and nothing is oversold."""
-    situation, setup = drawn(seed)
+    situation, setup = random_scenario(seed)
     outcome = simulate(situation, setup, COSTS)
     assert outcome.answered == pytest.approx(situation.people)
     assert outcome.seated == pytest.approx(min(situation.people, situation.seats / situation.seats_per_order))
@@ -78,7 +78,7 @@ def test_more_capacity_is_never_slower(seed):
 
     Seats are plentiful or absent, because near a sell-out faster pages cause more refused orders.
     """
-    situation, setup = drawn(seed)
+    situation, setup = random_scenario(seed)
     situation = replace(situation, seats=3 * situation.people if seed % 4 else 0, waitlist=0)
     before = simulate(situation, setup, COSTS)
     for better in (
@@ -96,7 +96,7 @@ def test_more_capacity_is_never_slower(seed):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_people_are_never_faster(seed):
     """The tolerance is one simulation step."""
-    situation, setup = drawn(seed)
+    situation, setup = random_scenario(seed)
     doubled = simulate(replace(situation, people=2 * situation.people), setup, COSTS)
     assert doubled.all_answered_s + doubled.step_s >= simulate(situation, setup, COSTS).all_answered_s
 
@@ -104,7 +104,7 @@ def test_more_people_are_never_faster(seed):
 @pytest.mark.parametrize("seed", SEEDS[:30])
 def test_predictions_are_consistent(seed):
     """No predicted time precedes the arrivals that it depends on, and no suggestion worsens the verdict."""
-    situation, setup = drawn(seed)
+    situation, setup = random_scenario(seed)
     prediction = predict(situation, CALIBRATION, replace(setup, memory_bytes=2**30))
     for time_s, people in (
         (prediction.half_answered_s, situation.people / 2),
@@ -138,7 +138,7 @@ def test_visits_that_have_begun_go_before_new_ones(typing_s, sold_out_s, answere
     """
     situation = Situation(people=10_000, seats=200, typing_s=typing_s)
     outcome = simulate(
-        situation, PLAIN, only(page=Cost(0.001), sold_out_page=Cost(0.001), refusal=Cost(0.001))
+        situation, PLAIN, costs_with_only(page=Cost(0.001), sold_out_page=Cost(0.001), refusal=Cost(0.001))
     )
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((sold_out_s, answered_s), abs=0.4)
 
@@ -148,7 +148,7 @@ def test_partitions_split_the_batches(events, partitions, expected_s):
     """Eleven partitions need ten extra batches for every 50 orders."""
     situation, costs = (
         Situation(people=10_000, seats=10**6, events=events),
-        only(free_order=Cost(0.001), batch=Cost(0.002)),
+        costs_with_only(free_order=Cost(0.001), batch=Cost(0.002)),
     )
     outcome = simulate(situation, replace(PLAIN, partitions=partitions), costs)
     assert outcome.all_answered_s == pytest.approx(expected_s)
@@ -160,7 +160,7 @@ def test_all_deciders_share_one_database(events, expected_s):
     cluster = replace(PLAIN, is_cluster=True, cores=1_000, deciders=100)
     situation, costs = (
         Situation(people=100_000, seats=10**6, events=events),
-        only(stored_order=Cost(database_s=0.001)),
+        costs_with_only(stored_order=Cost(database_s=0.001)),
     )
     assert simulate(situation, cluster, costs).all_answered_s == pytest.approx(expected_s)
 
@@ -169,7 +169,7 @@ def test_all_deciders_share_one_database(events, expected_s):
     ("people", "is_cluster", "expected_s"), [(1_000, False, 10), (9_000, False, 30), (9_000, True, 0)]
 )
 def test_single_machine_delays_mails_up_to_30_seconds_during_a_rush(people, is_cluster, expected_s):
-    costs = only(page=Cost(0.01), sold_out_page=Cost(0.01))
+    costs = costs_with_only(page=Cost(0.01), sold_out_page=Cost(0.01))
     outcome = simulate(Situation(people=people, seats=2), replace(PLAIN, is_cluster=is_cluster), costs)
     assert outcome.mailed_s == pytest.approx(expected_s, abs=1)
 
@@ -177,7 +177,9 @@ def test_single_machine_delays_mails_up_to_30_seconds_during_a_rush(people, is_c
 def test_orders_take_priority_over_requests_for_the_form():
     """As a result, few paid orders are refused, even if mails would keep the decider busy."""
     situation = Situation(people=10_000, seats=2_000, payment=Payment.LATER)
-    costs = only(form=Cost(0.001), paid_order=Cost(decider_s=1e-4), refusal=Cost(0.001), mail_s=0.1)
+    costs = costs_with_only(
+        form=Cost(0.001), paid_order=Cost(decider_s=1e-4), refusal=Cost(0.001), mail_s=0.1
+    )
     outcome = simulate(situation, PLAIN, costs)
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10), abs=0.3)
 
@@ -189,20 +191,25 @@ def test_each_process_renders_the_forms_of_each_paid_event(events, has_cache, ex
     """With few visitors per event, only some of the forms are rendered."""
     situation = Situation(people=20_000, seats=2_000, events=events, payment=Payment.LATER)
     setup = replace(PLAIN, http_processes=2, has_cache=has_cache)
-    outcome = simulate(situation, setup, only(renderings=Cost(0.5)))
+    outcome = simulate(situation, setup, costs_with_only(renderings=Cost(0.5)))
     assert outcome.all_answered_s == pytest.approx(expected_s)
 
 
 def test_time_of_one_busy_process_is_orders_times_cost():
     """There are 10,000 orders of 1 ms each, and the first 1,000 take the 2,000 seats."""
     order = Cost(decider_s=0.001)
-    outcome = simulate(Situation(people=10_000, seats=2_000), PLAIN, only(free_order=order, refusal=order))
+    outcome = simulate(
+        Situation(people=10_000, seats=2_000), PLAIN, costs_with_only(free_order=order, refusal=order)
+    )
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10))
     assert outcome.busy[Resource.DECIDER] == pytest.approx(1)
 
 
 def test_more_deciders_help_only_with_several_events():
-    costs, cluster = only(free_order=Cost(decider_s=0.001)), replace(PLAIN, is_cluster=True, deciders=4)
+    costs, cluster = (
+        costs_with_only(free_order=Cost(decider_s=0.001)),
+        replace(PLAIN, is_cluster=True, deciders=4),
+    )
     times_s = [
         simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
         for events in (1, 2, 4, 6)
@@ -213,14 +220,14 @@ def test_more_deciders_help_only_with_several_events():
 def test_latecomers_read_sold_out_and_do_not_order():
     """Refusing an order from every latecomer would take five minutes."""
     situation = Situation(people=6_000, seats=200, arrival=Arrival(60))
-    outcome = simulate(situation, PLAIN, only(refusal=Cost(decider_s=0.05)))
+    outcome = simulate(situation, PLAIN, costs_with_only(refusal=Cost(decider_s=0.05)))
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 60))
 
 
 def test_pages_do_not_wait_for_the_decider():
     """The seats last for 10 s, in which 2,000 people get the form and order."""
     order, situation = Cost(decider_s=0.01), Situation(people=4_000, seats=2_000, arrival=Arrival(20))
-    outcome = simulate(situation, PLAIN, only(free_order=order, refusal=order * 2))
+    outcome = simulate(situation, PLAIN, costs_with_only(free_order=order, refusal=order * 2))
     assert outcome.sold_out_s == pytest.approx(10)
     assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # arrivals in second 10 may see "sold out"
 
@@ -229,10 +236,10 @@ def test_payments_and_mails_keep_to_their_limits():
     """There are 1,000 orders, and each mail follows its payment."""
     situation, setup = Situation(people=1_000, seats=2_000), replace(PLAIN, mails_per_s=2, payments_per_s=10)
     online = replace(situation, payment=Payment.ONLINE)
-    free, paid = (simulate(sale, setup, only()) for sale in (situation, online))
+    free, paid = (simulate(sale, setup, costs_with_only()) for sale in (situation, online))
     assert (free.paid_s, free.mailed_s) == (None, pytest.approx(500))
     assert (paid.paid_s, paid.mailed_s) == pytest.approx((100, 500))
-    assert simulate(online, replace(setup, mails_per_s=0), only()).mailed_s == pytest.approx(100)
+    assert simulate(online, replace(setup, mails_per_s=0), costs_with_only()).mailed_s == pytest.approx(100)
 
 
 @pytest.mark.parametrize("within_s", [0, 600, limits.PLAN_DURATION_MAX_S])
@@ -257,5 +264,7 @@ def test_only_a_very_slow_disk_limits_payments():
         Situation(people=1_000, seats=2_000, payment=Payment.ONLINE),
         replace(PLAIN, http_processes=1),
     )
-    fast, network, slow = (simulate(sale, setup, only(fsync_s=fsync_s)).paid_s for fsync_s in (0, 0.01, 2))
+    fast, network, slow = (
+        simulate(sale, setup, costs_with_only(fsync_s=fsync_s)).paid_s for fsync_s in (0, 0.01, 2)
+    )
     assert fast == network < slow / 2

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from tests.support.console.calibrator import HeldCalibrator
-from tests.support.house import a_house, person
-from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.planning import CALIBRATION
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 from veltrix.events.measurements import Measurements
 from veltrix.planning.store import save_calibration
@@ -20,14 +20,14 @@ SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 
 async def test_plan_depends_on_free_seats_and_arrival_pattern():
-    async with a_house() as house:
-        await save_calibration(house.documents, CALIBRATION)
-        event, earlier = await house.open_event(**SEATS), await house.open_event(slug="earlier")
-        await house.register(event, person("Ada"))
-        await house.register(earlier, person("Bo"))
+    async with running_platform() as platform:
+        await save_calibration(platform.documents, CALIBRATION)
+        event, earlier = await platform.open_event(**SEATS), await platform.open_event(slug="earlier")
+        await platform.register(event, person("Ada"))
+        await platform.register(earlier, person("Bo"))
 
         async def plan(**query):
-            response = await house.organizer.get(
+            response = await platform.organizer.get(
                 f"/v1/events/{event}/plan", params={"people": 100_000, **query}
             )
             assert response.status_code == 200, response.text
@@ -62,22 +62,22 @@ async def test_plan_depends_on_free_seats_and_arrival_pattern():
 )
 async def test_invalid_parameter_is_refused_with_its_name(query, field):
     """`like` must name an event with registrations, which supply the arrival pattern."""
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.get(f"/v1/events/{event}/plan?{query.format(event=event)}")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.get(f"/v1/events/{event}/plan?{query.format(event=event)}")
         assert response.status_code == 400
         assert [error["field"] for error in response.json()["errors"]] == [f"query:{field}"]
 
 
 async def test_other_organizers_events_are_treated_as_unknown():
-    async with a_house() as house:
-        foreign_event = await house.open_event()
-        await house.register(foreign_event, person("Ada"))
-        house.organizer = house.client(await house.new_key("write", organizer="other"))
-        own_event = await house.open_event()
-        assert (await house.organizer.get(f"/v1/events/{foreign_event}/plan")).status_code == 404
-        foreign = await house.organizer.get(f"/v1/events/{own_event}/plan?like={foreign_event}")
-        unknown = await house.organizer.get(f"/v1/events/{own_event}/plan?like=none")
+    async with running_platform() as platform:
+        foreign_event = await platform.open_event()
+        await platform.register(foreign_event, person("Ada"))
+        platform.organizer = platform.client(await platform.new_key("write", organizer="other"))
+        own_event = await platform.open_event()
+        assert (await platform.organizer.get(f"/v1/events/{foreign_event}/plan")).status_code == 404
+        foreign = await platform.organizer.get(f"/v1/events/{own_event}/plan?like={foreign_event}")
+        unknown = await platform.organizer.get(f"/v1/events/{own_event}/plan?like=none")
         assert foreign.status_code == 400
         assert foreign.json()["errors"] == unknown.json()["errors"]
 
@@ -88,57 +88,59 @@ async def test_failed_prediction_task_returns_503():
         async def run(self, *_):
             raise TaskFailed(Limit.TIME)
 
-    async with a_house(isolation=FailingIsolation()) as house:
-        await save_calibration(house.documents, CALIBRATION)
-        assert (await house.organizer.get(f"/v1/events/{await house.open_event()}/plan")).status_code == 503
+    async with running_platform(isolation=FailingIsolation()) as platform:
+        await save_calibration(platform.documents, CALIBRATION)
+        assert (
+            await platform.organizer.get(f"/v1/events/{await platform.open_event()}/plan")
+        ).status_code == 503
 
 
-async def _status(house, event):
+async def _status(platform, event):
     await asyncio.sleep(1)
-    plan = (await house.organizer.get(f"/v1/events/{event}/plan")).json()
+    plan = (await platform.organizer.get(f"/v1/events/{event}/plan")).json()
     assert (plan["prediction"] is not None) == (plan["measurement"] == "done")
     return plan["measurement"]
 
 
-async def _start(house):
-    return (await house.organizer.post("/v1/measurement")).json()["status"]
+async def _start(platform):
+    return (await platform.organizer.post("/v1/measurement")).json()["status"]
 
 
 @in_simulated_time
 async def test_the_server_is_measured_once_for_each_version():
     calibrator = HeldCalibrator()
-    async with a_simulated_house(calibrator=calibrator) as house:
-        await save_calibration(house.documents, replace(CALIBRATION, version="0.1.0"))
-        event = await house.open_event()
-        assert (await _status(house, event), calibrator.runs) == ("possible", 0)
-        assert await asyncio.gather(_start(house), _start(house)) == ["running", "running"]
-        await calibrator.finish(house.documents)
-        assert await _status(house, event) == "done"
+    async with simulated_platform(calibrator=calibrator) as platform:
+        await save_calibration(platform.documents, replace(CALIBRATION, version="0.1.0"))
+        event = await platform.open_event()
+        assert (await _status(platform, event), calibrator.runs) == ("possible", 0)
+        assert await asyncio.gather(_start(platform), _start(platform)) == ["running", "running"]
+        await calibrator.finish(platform.documents)
+        assert await _status(platform, event) == "done"
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
-        assert (await _start(house), calibrator.runs) == ("done", 1)
+        assert (await _start(platform), calibrator.runs) == ("done", 1)
 
 
 @pytest.mark.parametrize("hangs", [False, True])
 @in_simulated_time
 async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
     calibrator = HeldCalibrator()
-    async with a_simulated_house(calibrator=calibrator) as house:
-        event = await house.open_event()
-        await _start(house)
+    async with simulated_platform(calibrator=calibrator) as platform:
+        event = await platform.open_event()
+        await _start(platform)
         await (asyncio.sleep(limits.PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
-        assert (await _status(house, event), await _start(house)) == ("manual", "manual")
+        assert (await _status(platform, event), await _start(platform)) == ("manual", "manual")
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
-        assert await _start(house) == "running"
-        assert (await _status(house, event), calibrator.runs) == ("running", 2)
+        assert await _start(platform) == "running"
+        assert (await _status(platform, event), calibrator.runs) == ("running", 2)
 
 
 async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
     """Without a calibrator, as in a cluster, the operator must measure manually."""
-    async with a_house() as house:
-        assert await _start(house) == "manual"
+    async with running_platform() as platform:
+        assert await _start(platform) == "manual"
         calibrator = HeldCalibrator()
         rushed, first, second = (
-            Measurements(house.documents, house.clock, calibrator, lambda is_rush=is_rush: is_rush)
+            Measurements(platform.documents, platform.clock, calibrator, lambda is_rush=is_rush: is_rush)
             for is_rush in (True, False, False)
         )
         await rushed.start()
@@ -155,7 +157,9 @@ async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
 @pytest.mark.parametrize(("running", "expected"), [(3, 3), (0, 0), (None, CALIBRATION.setup.http_processes)])
 async def test_plan_uses_the_number_of_running_http_processes(running, expected):
     """The calibration may have run with other settings. A cluster (`None`) keeps the stored number."""
-    async with a_house() as house:
-        await save_calibration(house.documents, CALIBRATION)
-        calibration = await Measurements(house.documents, house.clock, None, bool, running).calibration()
+    async with running_platform() as platform:
+        await save_calibration(platform.documents, CALIBRATION)
+        calibration = await Measurements(
+            platform.documents, platform.clock, None, bool, running
+        ).calibration()
         assert calibration.setup == replace(CALIBRATION.setup, http_processes=expected)

@@ -7,7 +7,7 @@ from itertools import chain, combinations
 import pytest
 import zxingcpp
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 
@@ -24,11 +24,11 @@ def glyphs_of(page):
 
 
 async def test_check_in_key_prints_a_badge_only_for_the_tickets_event():
-    async with a_house() as house:
-        event, other = [await house.open_event() for _ in range(2)]
-        created = (await house.register(event, person("Ada"))).json()
+    async with running_platform() as platform:
+        event, other = [await platform.open_event() for _ in range(2)]
+        created = (await platform.register(event, person("Ada"))).json()
         ticket = created["registration"]["seats"][0]["ticket"]
-        door = house.client(await house.new_key("check-in"))
+        door = platform.client(await platform.new_key("check-in"))
         (page,) = pages_of(await door.get(f"/v1/events/{event}/badge?ticket={ticket.lower()}&labels=90x55"))
         assert "Ada" in text_of(page)
         assert page.get_size() == pytest.approx((255.1, 155.9), abs=0.1)
@@ -37,24 +37,24 @@ async def test_check_in_key_prints_a_badge_only_for_the_tickets_event():
 
 
 async def test_attendance_list_is_sorted_filtered_and_validates_parameters():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name, email in (("Émile", "emile"), ("Zora", "zora"), ("Eva", "eva")):
-            await house.register(
+            await platform.register(
                 event, person(email) | {"contact": {"name": name, "email": f"{email}@example.org"}}
             )
         path = f"/v1/events/{event}/attendance-list"
-        text = text_of(pages_of(await house.organizer.get(path, headers={"accept-language": "de"}))[0])
+        text = text_of(pages_of(await platform.organizer.get(path, headers={"accept-language": "de"}))[0])
         assert text.index("Émile") < text.index("Eva") < text.index("Zora")
         assert "Extras" in text
-        assert "Zora" not in text_of(pages_of(await house.organizer.get(f"{path}?q=eva"))[0])
+        assert "Zora" not in text_of(pages_of(await platform.organizer.get(f"{path}?q=eva"))[0])
         for invalid_path in (
             "attendance-list?paper=a9",
             "badges?labels=900x900",
             "badges?skip=-1",
             "badges?codes=1",
         ):
-            refused = await house.organizer.get(f"/v1/events/{event}/{invalid_path}")
+            refused = await platform.organizer.get(f"/v1/events/{event}/{invalid_path}")
             assert refused.json()["type"].endswith("invalid_query"), invalid_path
 
 
@@ -65,15 +65,15 @@ async def test_a_large_event_is_printed_in_one_file(monkeypatch):
     """
     monkeypatch.setattr(limits, "BADGES_TOGETHER", 11)  # two sheets of ten
     monkeypatch.setattr(limits, "LISTED_TOGETHER", 15)
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 90}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 90}])
         names = [f"Person {letter}{number} 5 0 R)" for letter in "ABCDE" for number in range(9)]
         rows = "".join(f"{name},{number}@example.org,std\n" for number, name in enumerate(names))
-        imported = await house.organizer.post(
+        imported = await platform.organizer.post(
             f"/v1/events/{event}/imports", content=f"name,email,categories\n{rows}", headers=CSV
         )
         assert imported.json is not None and '"accepted":45' in imported.text, imported.text
-        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges?codes=true&skip=3"))
+        pages = pages_of(await platform.organizer.get(f"/v1/events/{event}/badges?codes=true&skip=3"))
         assert len(pages) == 5
         page_texts = [text_of(page) for page in pages]
         assert [text.count("Person") for text in page_texts] == [7, 10, 10, 10, 8]
@@ -81,18 +81,18 @@ async def test_a_large_event_is_printed_in_one_file(monkeypatch):
         assert page_texts == sorted(page_texts, key=lambda text: text[text.index("Person") :])
         codes = [barcode.text for barcode in zxingcpp.read_barcodes(pages[4].render(scale=3).to_pil())]
         assert len(set(codes)) == 8
-        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/attendance-list"))
+        pages = pages_of(await platform.organizer.get(f"/v1/events/{event}/attendance-list"))
         assert [text_of(page).split()[-1] for page in pages] == ["1", "2", "3"]
         assert [text_of(page).count("Person") for page in pages] == [15] * 3
 
 
 async def test_printing_beyond_the_limit_is_refused(monkeypatch):
     monkeypatch.setattr(limits, "PRINTED_MAX", 1)
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         for name in ("Ada", "Bob"):
-            await house.register(event, person(name))
-        refused = await house.organizer.get(f"/v1/events/{event}/badges")
+            await platform.register(event, person(name))
+        refused = await platform.organizer.get(f"/v1/events/{event}/badges")
         assert "more than 1 people" in refused.json()["errors"][0]["fault"]
 
 
@@ -101,21 +101,21 @@ PRINTED = {
     "categories": [{"key": "std", "title": "Standard"}, {"key": "vip", "title": "VIP"}],
     "form": {"questions": [{"key": "company", "label": "Company"}]},
 }
-NARROW = "Nguyễn Thị Ánh Tuyết Ấ Ǻ"
-LONG = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
+ACCENTED_NAME = "Nguyễn Thị Ánh Tuyết Ấ Ǻ"
+LONG_NAME = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
 
 
 async def test_badges_follow_the_design_and_are_sorted_by_last_name():
-    async with a_house() as house:
-        event = await house.open_event(**PRINTED)
-        await house.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
+    async with running_platform() as platform:
+        event = await platform.open_event(**PRINTED)
+        await platform.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
         for name in ("Ludwig van Beethoven", "Zoë Adler", "Wolf, Sarah"):
             contact = {"name": name, "email": f"{name[:2]}@example.org".replace("ë", "e")}
-            await house.register(event, person() | {"contact": contact})
+            await platform.register(event, person() | {"contact": contact})
         path, design = f"/v1/events/{event}/print-design", {"labels": "L7160", "question": "company"}
-        saved = await house.organizer.put(path, json={"badges": design | {"colours": {"std": "#c2410c"}}})
+        saved = await platform.organizer.put(path, json={"badges": design | {"colours": {"std": "#c2410c"}}})
         assert saved.status_code == 200, saved.text
-        (page,) = pages_of(await house.organizer.get(f"/v1/events/{event}/badges"))
+        (page,) = pages_of(await platform.organizer.get(f"/v1/events/{event}/badges"))
         text = text_of(page)
         assert "Löwen GmbH" in text
         order = [text.index(name) for name in ("Ada", "Zoë", "Ludwig", "Wolf")]
@@ -126,15 +126,15 @@ async def test_badges_follow_the_design_and_are_sorted_by_last_name():
 
 @pytest.mark.parametrize("labels", ["L4785", "L7160", "90x55", "74x105"])
 async def test_long_names_and_accents_never_collide(labels):
-    async with a_house() as house:
-        event = await house.open_event(**PRINTED)
-        for number, name in enumerate((NARROW, LONG)):
+    async with running_platform() as platform:
+        event = await platform.open_event(**PRINTED)
+        for number, name in enumerate((ACCENTED_NAME, LONG_NAME)):
             contact = {"name": name, "email": f"{number}@example.org"}
             body = person(answers={"company": "Institut für Angewandte Informatik und Formale Verfahren"})
-            await house.register(event, body | {"contact": contact})
+            await platform.register(event, body | {"contact": contact})
         design = {"badges": {"labels": labels, "question": "company", "codes": True}}
-        await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
-        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges"))
+        await platform.organizer.put(f"/v1/events/{event}/print-design", json=design)
+        pages = pages_of(await platform.organizer.get(f"/v1/events/{event}/badges"))
         assert "Maximiliane" in text_of(pages[-1])
         for (letter, box), (other_letter, other_box) in chain(
             *(combinations(glyphs_of(page), 2) for page in pages)
@@ -145,35 +145,35 @@ async def test_long_names_and_accents_never_collide(labels):
 
 
 async def test_only_checked_in_attendees_get_a_certificate():
-    async with a_house() as house:
-        event = await house.open_event(**PRINTED)
+    async with running_platform() as platform:
+        event = await platform.open_event(**PRINTED)
         registrations = [
-            (await house.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")
+            (await platform.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")
         ]
         scan = {"ticket": registrations[0]["seats"][0]["ticket"], "scan_id": "one"}
-        await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+        await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
         path = f"/v1/events/{event}/certificates"
-        (page,) = pages_of(await house.organizer.get(path))
+        (page,) = pages_of(await platform.organizer.get(path))
         assert "Ada took part in Party on 1 May 2031." in text_of(page).replace("\u00a0", " ")
         design = {"certificates": {"text": "To {name} for {event}", "signer": "The board"}}
-        await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
-        text = text_of(pages_of(await house.organizer.get(path))[0])
+        await platform.organizer.put(f"/v1/events/{event}/print-design", json=design)
+        text = text_of(pages_of(await platform.organizer.get(path))[0])
         assert "To Ada for Party" in text and "The board" in text
-        refused = await house.organizer.put(
+        refused = await platform.organizer.put(
             f"/v1/events/{event}/print-design", json={"certificates": {"text": "For you"}}
         )
         assert refused.json()["errors"][0]["field"] == "/certificates/text"
 
 
 async def test_event_inherits_the_organizers_design_unless_it_has_its_own():
-    async with a_house() as house:
-        first, second = [await house.open_event(**PRINTED, slug=slug) for slug in ("one", "two")]
-        await house.organizer.put("/v1/print-design", json={"lists": {"signature": True}})
-        await house.organizer.put(f"/v1/events/{second}/print-design", json={})
+    async with running_platform() as platform:
+        first, second = [await platform.open_event(**PRINTED, slug=slug) for slug in ("one", "two")]
+        await platform.organizer.put("/v1/print-design", json={"lists": {"signature": True}})
+        await platform.organizer.put(f"/v1/events/{second}/print-design", json={})
         lists = [
-            await house.organizer.get(f"/v1/events/{event}/attendance-list") for event in (first, second)
+            await platform.organizer.get(f"/v1/events/{event}/attendance-list") for event in (first, second)
         ]
         assert ["Signature" in text_of(pages_of(response)[0]) for response in lists] == [True, False]
         for kind in ("badges", "certificates", "lists"):
-            preview = await house.organizer.post(f"/v1/events/{first}/print-preview", json={"kind": kind})
+            preview = await platform.organizer.post(f"/v1/events/{first}/print-preview", json={"kind": kind})
             assert preview.content.startswith(b"\x89PNG"), preview.text

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, with_capacity
 from tests.support.processing.keys import swept_keys
-from tests.support.processing.replaying import LOG, TERM, Replay, any_log, record, records_of, replayed
+from tests.support.processing.replaying import LOG, TERM, Replay, random_log, record, records_of, replayed
 from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -33,7 +33,7 @@ sizes = st.lists(st.integers(1, 30), max_size=30)
 
 @given(seed=seeds, sizes=sizes, cached=st.sampled_from([0, 1, 1_000]))
 async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: list[int], cached: int):
-    records = any_log(Random(seed), 60)
+    records = random_log(Random(seed), 60)
     one_by_one = await replayed(records)
     assert await replayed(records, [len(records)]) == one_by_one
     assert await replayed(records, sizes, events_cached=cached) == one_by_one
@@ -41,7 +41,7 @@ async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: 
 
 @given(seed=seeds, sizes=sizes)
 async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: list[int]):
-    records = any_log(Random(seed), 60)
+    records = random_log(Random(seed), 60)
     replay, partition = Replay(), Partition()
     outcomes = [outcome for batch in (records[:9], records[9:]) for outcome in await replay.decide(batch)]
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
@@ -62,7 +62,7 @@ def partition() -> Partition:
     return Partition()
 
 
-def asked(partition: Partition) -> list[LogRecord]:
+def submitted_records(partition: Partition) -> list[LogRecord]:
     """Return the commands submitted to the partition as log records."""
     return records_of(partition.log)
 
@@ -88,7 +88,7 @@ async def test_duplicate_in_a_later_batch_refers_to_the_original(partition: Part
     partition.register(event)
     envelope, _ = partition.log[-1]
     replay = Replay()
-    await replay.decide(asked(partition))
+    await replay.decide(submitted_records(partition))
     [outcome] = await replay.decide([record(3, envelope)])
     assert [(decision.outcome, decision.original) for decision in outcome.changes.decisions] == [
         (Outcome.DUPLICATE, 2)
@@ -109,7 +109,7 @@ async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partiti
     assert unused == [(4, "key_" + "2" * 32)]
 
 
-HOSTILE: dict[str, tuple[bytes, Refusal]] = {
+INVALID_RECORDS: dict[str, tuple[bytes, Refusal]] = {
     "empty": (b"", Refusal.MALFORMED),
     "garbage": (b"\xff\x00{", Refusal.MALFORMED),
     "unknown version": (b'{"v":2,"kind":"register"}', Refusal.UNKNOWN_VERSION),
@@ -119,9 +119,9 @@ HOSTILE: dict[str, tuple[bytes, Refusal]] = {
 }
 
 
-@pytest.mark.parametrize("name", HOSTILE)
+@pytest.mark.parametrize("name", INVALID_RECORDS)
 async def test_invalid_record_is_refused_and_processing_continues(partition: Partition, name: str):
-    value, refusal = HOSTILE[name]
+    value, refusal = INVALID_RECORDS[name]
     event = partition.create(event_spec())
     partition.register(event)
     create, opened, register = partition.log
@@ -158,7 +158,7 @@ async def test_raising_decision_aborts_the_batch_with_its_index(
     partition.register(event, person="bob")
     poison(monkeypatch, "bob")
     with pytest.raises(Poisoned, match="ZeroDivisionError: a defect") as caught:
-        await Replay().decide(asked(partition))
+        await Replay().decide(submitted_records(partition))
     assert caught.value.index == 3
 
 
@@ -170,7 +170,7 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     for person in ("ann", "bob", "cyd"):
         partition.register(event, person=person)
     partition.judge(partition.log[3][0])  # bob tries again
-    records, quarantined = asked(partition), {3: "ZeroDivisionError: a defect"}
+    records, quarantined = submitted_records(partition), {3: "ZeroDivisionError: a defect"}
     poison(monkeypatch, "bob")
     live = Replay(quarantined)
     for log_record in records:
@@ -195,7 +195,7 @@ async def test_event_change_starts_a_new_batch(partition: Partition):
             ask.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), version), event
         )
         partition.register(event)
-    outcomes = await Replay().decide(asked(partition))
+    outcomes = await Replay().decide(submitted_records(partition))
     assert [len(outcome.changes.decisions) for outcome in outcomes] == [2, 2, 2]
 
 
@@ -204,7 +204,7 @@ async def test_an_event_of_another_partition_is_unknown(partition: Partition):
     replay = Replay()
     event = partition.create(event_spec())
     partition.register(event)
-    await replay.decide(asked(partition))
+    await replay.decide(submitted_records(partition))
     other_partition = Replay(partition=1)
     other_partition.ledger = replay.ledger
     other_partition.log = replace(LOG, partitions=2)
@@ -220,7 +220,8 @@ async def test_each_reply_carries_its_commands_own_fact(partition: Partition):
     partition.ask(ask.Cancel(first), event)
     partition.judge(partition.log[-1][0])
     records = [
-        replace(log_record, reply_to="me" if log_record.offset else "") for log_record in asked(partition)
+        replace(log_record, reply_to="me" if log_record.offset else "")
+        for log_record in submitted_records(partition)
     ]
     [outcome] = await Replay().decide(records)
     replies = outcome.replies["me"]
@@ -241,7 +242,11 @@ async def test_facts_are_numbered_without_a_gap(partition: Partition):
     holders = [partition.registered(event) for _ in range(4)]
     partition.ask(ask.Cancel(holders[0]), event)
     replay = Replay()
-    outcomes = [outcome for log_record in asked(partition) for outcome in await replay.decide([log_record])]
+    outcomes = [
+        outcome
+        for log_record in submitted_records(partition)
+        for outcome in await replay.decide([log_record])
+    ]
     facts = [fact for outcome in outcomes for fact in outcome.changes.facts]
     assert [fact.seq for fact in facts] == list(range(1, len(facts) + 1))
     for outcome in outcomes:
@@ -251,14 +256,14 @@ async def test_facts_are_numbered_without_a_gap(partition: Partition):
             assert decision_seqs[:1] == ([decision.first_seq] if decision_seqs else [])
 
 
-async def raised(partition: Partition, waiting: int, capacity: int) -> tuple[Replay, str]:
+async def raise_capacity(partition: Partition, waiting: int, capacity: int) -> tuple[Replay, str]:
     """Create an event with `waiting` people on its waitlist, then raise its capacity."""
     event = partition.create(event_spec(1, waitlist=Waitlist(2 * waiting)))
     for _ in range(1 + waiting):
         partition.register(event)
     partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), 2), event)
     replay = Replay()
-    await replay.decide(asked(partition))
+    await replay.decide(submitted_records(partition))
     return replay, event
 
 
@@ -278,7 +283,7 @@ async def drain(replay: Replay, partition: Partition) -> list[int]:
 
 
 async def test_continuations_promote_a_long_waitlist_in_order(partition: Partition):
-    replay, event = await raised(partition, 1_000, 2_000)
+    replay, event = await raise_capacity(partition, 1_000, 2_000)
     assert [due.event for due in replay.continuations] == [event]
     counts = await drain(replay, partition)
     per_decision = limits.PROMOTIONS_PER_DECISION
@@ -294,7 +299,7 @@ async def test_continuations_promote_a_long_waitlist_in_order(partition: Partiti
 
 
 async def test_new_registration_does_not_overtake_pending_promotions(partition: Partition):
-    replay, event = await raised(partition, 200, 201)
+    replay, event = await raise_capacity(partition, 200, 201)
     latecomer = partition.envelope(ask.OpenEvent(), event, actor=Actor.REGISTRANT)
     partition.register(event)
     latecomer, _ = partition.log[-1]
@@ -315,7 +320,7 @@ async def test_new_registration_does_not_overtake_pending_promotions(partition: 
 
 
 async def test_batch_requests_at_most_one_continuation_per_event(partition: Partition):
-    replay, event = await raised(partition, 300, 1_000)
+    replay, event = await raise_capacity(partition, 300, 1_000)
     replay.continuations = []
     start = len(partition.log)
     for _ in range(3):
@@ -339,7 +344,7 @@ async def test_uncommitted_batch_does_not_modify_the_ledger(partition: Partition
     event = partition.create(event_spec(waitlist=Waitlist(5)))
     partition.register(event)
     replay = Replay()
-    await replay.decide(asked(partition))
+    await replay.decide(submitted_records(partition))
     before = await replay.rows()
     registered = partition.register(event)
     entries = read_entries([record(3, partition.log[-1][0])])
@@ -357,7 +362,7 @@ async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition
     event = partition.create(event_spec(1, waitlist=Waitlist(5), one_per_email=True))
     seated, _, waiting = [partition.registered(event, person=name) for name in ("a", "b", "c")]
     replay = Replay()
-    await replay.decide(asked(partition))
+    await replay.decide(submitted_records(partition))
     start = len(partition.log)
     partition.ask(ask.Cancel(seated), event)
     partition.ask(ask.Cancel("reg_" + "0" * 32), "evt_" + "0" * 32)
@@ -378,7 +383,7 @@ async def test_cache_keeps_the_most_recent_events_with_their_waitlists(partition
     partition.ask(ask.ContinuePromotions(), events[0])
     replay = Replay()
     replay.events_cached = 2
-    for log_record in asked(partition):
+    for log_record in submitted_records(partition):
         await replay.decide([log_record])
     assert set(replay.state.events) == {events[0], events[2]}
     cached_event = replay.state.events[events[2]]

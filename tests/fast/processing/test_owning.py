@@ -20,7 +20,7 @@ from veltrix.ports.log import Record
 from veltrix.processing.service import ProcessingService
 
 
-class Moody(MemoryCoordinator):
+class FlakyCoordinator(MemoryCoordinator):
     """A coordinator whose first two acquisitions fail."""
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Moody(MemoryCoordinator):
         return await super().acquire(resource)
 
 
-def service(log: MemoryLog, coordinator: MemoryCoordinator) -> ProcessingService:
+def memory_service(log: MemoryLog, coordinator: MemoryCoordinator) -> ProcessingService:
     return ProcessingService(
         log,
         MemoryLedger(),
@@ -51,8 +51,8 @@ def service(log: MemoryLog, coordinator: MemoryCoordinator) -> ProcessingService
 
 
 async def test_failed_acquisition_is_retried() -> None:
-    log, coordinator = MemoryLog(), Moody()
-    processing = service(log, coordinator)
+    log, coordinator = MemoryLog(), FlakyCoordinator()
+    processing = memory_service(log, coordinator)
     await processing.start()
     await coordinator.failed.wait()
     await log.append(0, Record(b"garbage"))
@@ -63,7 +63,7 @@ async def test_failed_acquisition_is_retried() -> None:
 
 
 async def test_stop_is_safe_during_startup_and_idempotent() -> None:
-    processing = service(MemoryLog(), MemoryCoordinator())
+    processing = memory_service(MemoryLog(), MemoryCoordinator())
     await processing.start()
     await processing.stop()
     await processing.stop()

@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfoNotFoundError
 import pytest
 
 from tests.support.domain.partition import event_spec, with_capacity
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from tests.support.processing.replaying import Replay, records_of
 from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
@@ -35,12 +35,12 @@ from veltrix.ports.log import LogIdentity, LogRecord, Record
 
 
 @pytest.fixture
-def bench() -> Bench:
+def bench() -> ProcessingHarness:
     """Return a processing setup with in-memory adapters."""
-    return Bench()
+    return ProcessingHarness()
 
 
-async def opened(bench: Bench, registrations: int = 3) -> tuple[str, int]:
+async def append_event(bench: ProcessingHarness, registrations: int = 3) -> tuple[str, int]:
     """Append an event with registrations to the log. Return its id and the last offset."""
     event = bench.partition.create(event_spec(waitlist=Waitlist(5)))
     for _ in range(registrations):
@@ -48,11 +48,11 @@ async def opened(bench: Bench, registrations: int = 3) -> tuple[str, int]:
     return event, await bench.append_asked()
 
 
-async def rows_of(bench: Bench) -> list[Any]:
+async def rows_of(bench: ProcessingHarness) -> list[Any]:
     return [row async for row in bench.ledger.rows()]
 
 
-async def expected_rows(bench: Bench, quarantined: dict[int, str] | None = None) -> list[Any]:
+async def expected_rows(bench: ProcessingHarness, quarantined: dict[int, str] | None = None) -> list[Any]:
     """Return the ledger rows that a plain replay of the log produces."""
     _, high = await bench.log.bounds(0)
     replay = Replay(quarantined)
@@ -61,16 +61,16 @@ async def expected_rows(bench: Bench, quarantined: dict[int, str] | None = None)
     return await replay.rows()
 
 
-async def test_every_command_is_decided_in_order_and_gets_a_reply(bench: Bench):
-    _, last = await opened(bench)
+async def test_every_command_is_decided_in_order_and_gets_a_reply(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
     assert await rows_of(bench) == await expected_rows(bench)
     assert [reply.decision.offset for reply in bench.answers] == list(range(last + 1))
     assert all(reply.own is not None for reply in bench.answers)
 
 
-async def test_successor_resumes_at_the_ledgers_offset(bench: Bench):
-    event, last = await opened(bench)
+async def test_successor_resumes_at_the_ledgers_offset(bench: ProcessingHarness):
+    event, last = await append_event(bench)
     first = await bench.processor()
     await bench.run_until_decided(first, last)
     await bench.coordinator.release(first.grant)
@@ -83,8 +83,8 @@ async def test_successor_resumes_at_the_ledgers_offset(bench: Bench):
     assert bench.signals.of("decided").count(("register", "accepted", "")) == 4
 
 
-async def test_fenced_owner_stops_without_committing(bench: Bench):
-    event, last = await opened(bench)
+async def test_fenced_owner_stops_without_committing(bench: ProcessingHarness):
+    event, last = await append_event(bench)
     old = await bench.processor()
     running = asyncio.create_task(old.run())
     await bench.decided(last)
@@ -98,8 +98,8 @@ async def test_fenced_owner_stops_without_committing(bench: Bench):
     assert len(bench.answers) == last + 1, "nothing of an uncommitted batch leaves the process"
 
 
-async def test_owner_with_an_old_term_cannot_start(bench: Bench):
-    await opened(bench)
+async def test_owner_with_an_old_term_cannot_start(bench: ProcessingHarness):
+    await append_event(bench)
     await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
     with pytest.raises(Fenced):
         await (await bench.processor()).run()
@@ -107,9 +107,9 @@ async def test_owner_with_an_old_term_cannot_start(bench: Bench):
 
 @pytest.mark.parametrize(("when", "starts"), [("before", [0, 0, 3]), ("after", [0, 3])])
 async def test_batch_with_an_unknown_commit_outcome_is_stored_once(
-    bench: Bench, when: str, starts: list[int]
+    bench: ProcessingHarness, when: str, starts: list[int]
 ):
-    _, last = await opened(bench)
+    _, last = await append_event(bench)
     bench.ledger.script.append((when, OutcomeUnknown("the connection broke")))
     processor = await bench.processor()
     processor.batch_max = 3
@@ -118,8 +118,8 @@ async def test_batch_with_an_unknown_commit_outcome_is_stored_once(
     assert [start for start, _ in bench.ledger.tries] == starts
 
 
-async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: Bench):
-    _, _ = await opened(bench)
+async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: ProcessingHarness):
+    _, _ = await append_event(bench)
     processor = await bench.processor()
 
     def overtaken(_: Changes) -> Exception | None:
@@ -134,8 +134,8 @@ async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: Benc
     assert await bench.next_offset() == 0
 
 
-async def test_unavailable_ledger_stops_the_processor(bench: Bench):
-    await opened(bench)
+async def test_unavailable_ledger_stops_the_processor(bench: ProcessingHarness):
+    await append_event(bench)
     bench.ledger.script.append(("before", Unavailable("no primary")))
     with pytest.raises(Unavailable):
         await (await bench.processor()).run()
@@ -155,7 +155,7 @@ def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
 
 
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
     event = bench.partition.create(event_spec())
     people = ["ann", "bob", "cyd", "dan", "eva"]
@@ -177,9 +177,11 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     assert await rows_of(bench) == await expected_rows(bench, quarantined)
 
 
-async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monkeypatch: pytest.MonkeyPatch):
+async def test_a_decision_that_raises_once_is_not_quarantined(
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+):
     """The record is retried alone on freshly loaded state."""
-    _, last = await opened(bench)
+    _, last = await append_event(bench)
     original_step = decider.RULES[1].steps[ask.Register]
     raised: list[int] = []
 
@@ -197,8 +199,8 @@ async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monk
 
 
 @pytest.mark.parametrize("culprit", [0, 3, 6])
-async def test_rejected_batch_is_bisected_to_the_offending_record(bench: Bench, culprit: int):
-    _, last = await opened(bench, 5)
+async def test_rejected_batch_is_bisected_to_the_offending_record(bench: ProcessingHarness, culprit: int):
+    _, last = await append_event(bench, 5)
 
     def constraint(changes: Changes) -> Exception | None:
         broken = [
@@ -216,7 +218,7 @@ async def test_rejected_batch_is_bisected_to_the_offending_record(bench: Bench, 
     assert len(bench.ledger.tries) <= 12, "the batch must be bisected"
 
 
-async def test_record_with_oversized_texts_is_quarantined_without_them(bench: Bench):
+async def test_record_with_oversized_texts_is_quarantined_without_them(bench: ProcessingHarness):
     event = bench.partition.create(event_spec())
     bench.partition.register(event, person="x" * 6_000)
     bench.partition.register(event, person="bob")
@@ -236,8 +238,8 @@ async def test_record_with_oversized_texts_is_quarantined_without_them(bench: Be
     assert [reply.decision.outcome for reply in bench.answers[-2:]] == [Outcome.QUARANTINED, Outcome.ACCEPTED]
 
 
-async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(bench: Bench):
-    await opened(bench)
+async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(bench: ProcessingHarness):
+    await append_event(bench)
     bench.ledger.refuse = lambda _: Rejected("nothing is good enough")
     with captured() as lines, pytest.raises(Unavailable, match="cannot even be set aside"):
         await (await bench.processor()).run()
@@ -249,9 +251,9 @@ async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(bench: Be
     "error", [MemoryError(), OSError(errno.EMFILE, "Too many open files"), ZoneInfoNotFoundError("no zones")]
 )
 async def test_errors_of_the_environment_quarantine_nothing(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch, error: Exception
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch, error: Exception
 ):
-    _, last = await opened(bench)
+    _, last = await append_event(bench)
 
     def step(context: Any, body: Any) -> Any:
         raise error
@@ -265,18 +267,18 @@ async def test_errors_of_the_environment_quarantine_nothing(
     assert await rows_of(bench) == await expected_rows(bench)
 
 
-async def test_repeated_unknown_commit_outcome_raises_unavailable(bench: Bench):
+async def test_repeated_unknown_commit_outcome_raises_unavailable(bench: ProcessingHarness):
     """A record that always breaks the connection must not cause an endless loop."""
-    await opened(bench)
+    await append_event(bench)
     bench.ledger.refuse = lambda _: OutcomeUnknown("the server crashed")
     with pytest.raises(Unavailable, match="the commit of record 0 fails"):
         await (await bench.processor()).run()
     assert len(bench.ledger.tries) == 2
 
 
-async def test_adoption_of_unknown_rules_is_quarantined(bench: Bench):
+async def test_adoption_of_unknown_rules_is_quarantined(bench: ProcessingHarness):
     """Otherwise a stray `adopt_rules` would leave the partition without a capable owner."""
-    event, _ = await opened(bench)
+    event, _ = await append_event(bench)
     unknown = bench.partition.envelope(ask.AdoptRules(99), actor=Actor.SYSTEM)
     bench.partition.register(event)
     last = await bench.append(unknown, bench.partition.log[-1][0])
@@ -288,7 +290,7 @@ async def test_adoption_of_unknown_rules_is_quarantined(bench: Bench):
     assert bench.answers[-1].decision.outcome is Outcome.ACCEPTED
 
 
-async def test_rules_version_cannot_be_lowered(bench: Bench):
+async def test_rules_version_cannot_be_lowered(bench: ProcessingHarness):
     """Otherwise a stray `adopt_rules` could disable the checks of newer rules."""
     partition = bench.partition
     for version in (3, 3, 2):
@@ -300,8 +302,8 @@ async def test_rules_version_cannot_be_lowered(bench: Bench):
     assert head.rules_version == 3
 
 
-async def test_garbage_does_not_stop_the_partition(bench: Bench):
-    event, _ = await opened(bench)
+async def test_garbage_does_not_stop_the_partition(bench: ProcessingHarness):
+    event, _ = await append_event(bench)
     await bench.append(b"garbage", b'{"v":99}')
     bench.partition.register(event)
     last = await bench.append(bench.partition.log[-1][0])
@@ -310,37 +312,39 @@ async def test_garbage_does_not_stop_the_partition(bench: Bench):
     assert refusals[-3:] == [Refusal.MALFORMED, Refusal.UNKNOWN_VERSION, None]
 
 
-async def test_log_shorter_than_the_ledger_raises_mismatch(bench: Bench):
-    _, last = await opened(bench)
+async def test_log_shorter_than_the_ledger_raises_mismatch(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
     bench.log._records[0].pop()
     with pytest.raises(Mismatch, match="Restore both from the same time"):
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_feed_ahead_of_the_ledger_raises_mismatch(bench: Bench, monkeypatch: pytest.MonkeyPatch):
-    await opened(bench)
-    monkeypatch.setattr(bench.feed, "last_seq", returning(lambda: 99))
+async def test_feed_ahead_of_the_ledger_raises_mismatch(
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+):
+    await append_event(bench)
+    monkeypatch.setattr(bench.feed, "last_seq", delayed_last_seq(lambda: 99))
     with pytest.raises(Mismatch, match="veltrix restore"):
         await (await bench.processor()).run()
 
 
 async def test_feed_advanced_by_a_successor_raises_fenced_instead_of_mismatch(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
-    await opened(bench)
+    await append_event(bench)
 
     def overtaken() -> int:
         partition = bench.ledger._tables.partitions[0]
         partition.head = replace(partition.head, term=Term(9, 9), owner="successor")
         return 99
 
-    monkeypatch.setattr(bench.feed, "last_seq", returning(overtaken))
+    monkeypatch.setattr(bench.feed, "last_seq", delayed_last_seq(overtaken))
     with pytest.raises(Fenced):
         await (await bench.processor()).run()
 
 
-def returning(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any, int]]:
+def delayed_last_seq(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any, int]]:
     """Return a `last_seq` stub that completes after concurrent calls."""
 
     async def late(_: int) -> int:
@@ -351,8 +355,8 @@ def returning(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any,
     return late
 
 
-async def test_changed_last_record_raises_mismatch(bench: Bench):
-    _, last = await opened(bench)
+async def test_changed_last_record_raises_mismatch(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
     records = bench.log._records[0]
     records[last] = replace(records[last], value=records[last].value + b" ")
@@ -360,8 +364,10 @@ async def test_changed_last_record_raises_mismatch(bench: Bench):
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_unreadable_last_record_raises_unavailable(bench: Bench, monkeypatch: pytest.MonkeyPatch):
-    _, last = await opened(bench)
+async def test_unreadable_last_record_raises_unavailable(
+    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+):
+    _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
 
     async def read_nothing(*_: object) -> list[LogRecord]:
@@ -372,16 +378,16 @@ async def test_unreadable_last_record_raises_unavailable(bench: Bench, monkeypat
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_a_log_of_another_topic_is_refused(bench: Bench):
-    _, last = await opened(bench)
+async def test_a_log_of_another_topic_is_refused(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
     bench.log._identity = LogIdentity("another", 1, 0)
     with pytest.raises(Mismatch):
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_partition_with_unknown_rules_is_not_taken_over(bench: Bench):
-    _, last = await opened(bench)
+async def test_partition_with_unknown_rules_is_not_taken_over(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     first = await bench.processor()
     await bench.run_until_decided(first, last)
     partition = bench.ledger._tables.partitions[0]
@@ -391,7 +397,7 @@ async def test_partition_with_unknown_rules_is_not_taken_over(bench: Bench):
     assert partition.head.term == first.grant.term
 
 
-async def test_continuations_drain_a_long_waitlist(bench: Bench):
+async def test_continuations_drain_a_long_waitlist(bench: ProcessingHarness):
     event = bench.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
     spec = bench.partition.event(event).spec
     bench.partition.ask(ask.ChangeEvent(with_capacity(spec, main=1), 2), event)
@@ -420,8 +426,8 @@ async def test_continuations_drain_a_long_waitlist(bench: Bench):
     assert arrivals == sorted(arrivals)
 
 
-async def test_stop_request_takes_effect_after_the_current_batch(bench: Bench):
-    _, last = await opened(bench)
+async def test_stop_request_takes_effect_after_the_current_batch(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     processor = await bench.processor()
     processor.batch_max = 2
 
@@ -435,8 +441,8 @@ async def test_stop_request_takes_effect_after_the_current_batch(bench: Bench):
     assert last > 2
 
 
-async def test_processor_exits_when_its_grant_is_lost(bench: Bench):
-    _, last = await opened(bench)
+async def test_processor_exits_when_its_grant_is_lost(bench: ProcessingHarness):
+    _, last = await append_event(bench)
     processor = await bench.processor()
     running = asyncio.create_task(processor.run())
     await bench.decided(last)
@@ -444,9 +450,9 @@ async def test_processor_exits_when_its_grant_is_lost(bench: Bench):
     await asyncio.wait_for(running, 20)
 
 
-async def test_batch_size_is_limited(bench: Bench):
-    event, _ = await opened(bench, 20)
-    last = await bench.append(*records_values(bench, event))
+async def test_batch_size_is_limited(bench: ProcessingHarness):
+    event, _ = await append_event(bench, 20)
+    last = await bench.append(*more_registrations(bench, event))
     processor = await bench.processor()
     processor.batch_max = 7
     await bench.run_until_decided(processor, last)
@@ -454,7 +460,7 @@ async def test_batch_size_is_limited(bench: Bench):
     assert await rows_of(bench) == await expected_rows(bench)
 
 
-def records_values(bench: Bench, event: str) -> list[bytes]:
+def more_registrations(bench: ProcessingHarness, event: str) -> list[bytes]:
     """Return five more encoded registration commands for the event."""
     start = len(bench.partition.log)
     for _ in range(5):
@@ -462,7 +468,7 @@ def records_values(bench: Bench, event: str) -> list[bytes]:
     return [record.value for record in records_of(bench.partition.log[start:])]
 
 
-async def test_record_without_a_reply_address_gets_no_reply(bench: Bench):
+async def test_record_without_a_reply_address_gets_no_reply(bench: ProcessingHarness):
     bench.partition.create(event_spec())
     for record in records_of(bench.partition.log):
         await bench.log.append(0, Record(record.value))

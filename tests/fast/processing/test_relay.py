@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.domain.partition import event_spec
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -27,16 +27,16 @@ from veltrix.ports.ledger import Term
 from veltrix.processing.processor import Processor
 from veltrix.processing.relay import Relay
 
-AWAY = Unavailable("no broker")
+BROKER_DOWN = Unavailable("no broker")
 
 
 @pytest.fixture(autouse=True)
-def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def _no_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.0)
     monkeypatch.setattr(limits, "BACKOFF_MAX_S", 0.0)
 
 
-async def decided(bench: Bench, registrations: int = 5) -> Processor:
+async def decide_registrations(bench: ProcessingHarness, registrations: int = 5) -> Processor:
     """Decide some registrations and return the processor, whose relay has not run yet."""
     start = len(bench.partition.log)
     if not start:
@@ -50,13 +50,13 @@ async def decided(bench: Bench, registrations: int = 5) -> Processor:
     return processor
 
 
-async def drained(relay: Relay) -> None:
+async def drain(relay: Relay) -> None:
     """Run the relay until it has published everything."""
     relay.stop()
     await asyncio.wait_for(relay.run(), 20)
 
 
-async def relayed_seq(bench: Bench) -> int:
+async def relayed_seq(bench: ProcessingHarness) -> int:
     """Return the relay's position as stored in the ledger."""
     head = await bench.ledger.head(0)
     assert head is not None
@@ -64,9 +64,9 @@ async def relayed_seq(bench: Bench) -> int:
 
 
 async def test_facts_are_published_in_order_and_the_position_is_stored():
-    bench = Bench()
-    processor = await decided(bench)
-    await drained(processor.relay)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
+    await drain(processor.relay)
     assert bench.feed.out == list(range(1, 8))
     assert bench.feed.offsets[-1] == 7
     assert await relayed_seq(bench) == 7
@@ -74,20 +74,20 @@ async def test_facts_are_published_in_order_and_the_position_is_stored():
 
 @given(script=st.lists(st.sampled_from([None, "before", "after"]), max_size=12), marks=st.integers(0, 3))
 async def test_no_fact_is_skipped_if_publishing_or_marking_fails(script: list[str | None], marks: int):
-    bench = Bench()
-    processor = await decided(bench)
-    bench.feed.script.extend((when, AWAY) if when else None for when in script)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
+    bench.feed.script.extend((when, BROKER_DOWN) if when else None for when in script)
     bench.ledger.mark_errors.extend([OutcomeUnknown("broken")] * marks)
-    await drained(processor.relay)
+    await drain(processor.relay)
     unique_seqs = list(dict.fromkeys(bench.feed.out))
     assert unique_seqs == list(range(1, 8))
     assert await relayed_seq(bench) == 7
 
 
 async def test_position_advances_only_after_the_feed_acknowledges():
-    bench = Bench()
-    processor = await decided(bench)
-    bench.feed.script.extend([("before", AWAY)] * 5)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
+    bench.feed.script.extend([("before", BROKER_DOWN)] * 5)
     positions: list[int] = []
     original = bench.feed.publish
 
@@ -96,23 +96,23 @@ async def test_position_advances_only_after_the_feed_acknowledges():
         await original(*arguments)
 
     bench.feed.publish = recording_publish  # type: ignore[assignment, method-assign] # test spy
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert positions == [0] * 6
     assert await relayed_seq(bench) == 7
 
 
 async def test_successor_publishes_the_remaining_facts():
-    bench = Bench()
-    first = await decided(bench)
+    bench = ProcessingHarness()
+    first = await decide_registrations(bench)
     await bench.coordinator.release(first.grant)
-    second = await decided(bench, 2)
-    await drained(second.relay)
+    second = await decide_registrations(bench, 2)
+    await drain(second.relay)
     assert bench.feed.out == list(range(1, 10))
 
 
 async def test_relay_with_an_old_term_raises_fenced():
-    bench = Bench()
-    processor = await decided(bench)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
     await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
     processor.relay.stop()
     with pytest.raises(Fenced):
@@ -123,9 +123,9 @@ async def test_relay_with_an_old_term_raises_fenced():
 async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 3)
     monkeypatch.setattr(limits, "RELAY_PAGE", 4)
-    bench = Bench()
-    processor = await decided(bench, 20)
-    await drained(processor.relay)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench, 20)
+    await drain(processor.relay)
     assert bench.feed.out == list(range(1, 23))
 
 
@@ -137,8 +137,8 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 0)
     monkeypatch.setattr(limits, "RELAY_PAGE", 3)
     monkeypatch.setattr(limits, "RELAY_TIMES_MAX", times_max)
-    bench = Bench()
-    processor = await decided(bench)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
     began_ms = bench.clock.ms
     publish, relayed = bench.feed.publish, bench.ledger.relayed
 
@@ -155,7 +155,7 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
 
     bench.feed.publish = publish_slowly  # type: ignore[assignment, method-assign] # test stub
     bench.ledger.relayed = taken_over_again  # type: ignore[assignment, method-assign] # test stub
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert bench.feed.out == [*range(1, 8), *range(1, 8)]
     times = [(await bench.ledger.times(0, 0, seq))[1] for seq in (3, 6, 7)]
     assert times == [began_ms + offset_ms for offset_ms in expected]
@@ -163,35 +163,35 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
 
 async def test_facts_without_an_acknowledged_commit_are_not_published():
     """A failover could still lose such facts."""
-    bench = Bench()
-    processor = await decided(bench)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
     head = await bench.ledger.head(0)
     assert head is not None
     processor.relay.resume(replace(head, next_seq=head.next_seq - 2))
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert bench.feed.out == list(range(1, 6))
 
 
 async def test_taking_over_again_publishes_from_the_ledgers_position():
     """Duplicates are allowed, but gaps are not."""
-    bench = Bench()
-    processor = await decided(bench)
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
     head = await bench.ledger.head(0)
     assert head is not None
-    await drained(processor.relay)
+    await drain(processor.relay)
     processor.relay.resume(replace(head, relayed_seq=3))
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert bench.feed.out == [*range(1, 8), *range(4, 8)]
 
 
 async def test_decisions_without_facts_move_the_offset_too():
     """Clients that watch their queue position need the offset even after a batch of duplicates."""
-    bench = Bench()
-    processor = await decided(bench)
-    bench.feed.script.append(("before", AWAY))
+    bench = ProcessingHarness()
+    processor = await decide_registrations(bench)
+    bench.feed.script.append(("before", BROKER_DOWN))
     relaying = asyncio.create_task(processor.relay.run())
     await bench.signals.until(lambda: bool(bench.signals.of("published")))
-    bench.feed.script.append(("before", AWAY))
+    bench.feed.script.append(("before", BROKER_DOWN))
     duplicate_offset = await bench.append(bench.partition.log[2][0])
     processor.stopping = False
     await bench.run_until_decided(processor, duplicate_offset)
@@ -200,7 +200,9 @@ async def test_decisions_without_facts_move_the_offset_too():
     assert bench.feed.offsets[-1] == duplicate_offset + 1
 
 
-async def erased(bench: Bench, inject_fault: Callable[[Bench, Relay], None]) -> dict[str, bytes]:
+async def keys_left_after_erasure(
+    bench: ProcessingHarness, inject_fault: Callable[[ProcessingHarness, Relay], None]
+) -> dict[str, bytes]:
     """Erase Ann and return the keys that remain.
 
     Key 0 is Ann's registration, 1 is Bob's, 2 is Ann's refused request, 3 is her request after the erasure,
@@ -221,7 +223,7 @@ async def erased(bench: Bench, inject_fault: Callable[[Bench, Relay], None]) -> 
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
     inject_fault(bench, processor.relay)
-    await drained(processor.relay)
+    await drain(processor.relay)
     remaining = await bench.vault.keys([key_id for key_id, _ in reserved])
     return {
         f"key {number}": remaining[key_id]
@@ -231,13 +233,17 @@ async def erased(bench: Bench, inject_fault: Callable[[Bench, Relay], None]) -> 
 
 
 async def test_erasure_destroys_only_the_persons_earlier_keys():
-    assert set(await erased(Bench(), lambda *_: None)) == {"key 1", "key 3", "key 4"}
+    assert set(await keys_left_after_erasure(ProcessingHarness(), lambda *_: None)) == {
+        "key 1",
+        "key 3",
+        "key 4",
+    }
 
 
 async def test_erasure_is_published_only_after_the_vault_recovers():
-    bench = Bench()
+    bench = ProcessingHarness()
 
-    def fail_three_times(bench: Bench, _: Relay) -> None:
+    def fail_three_times(bench: ProcessingHarness, _: Relay) -> None:
         original, failures_left = bench.vault.destroy, [3]
 
         async def destroy(key_ids: Any) -> None:
@@ -249,7 +255,7 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
 
         bench.vault.destroy = destroy  # type: ignore[method-assign] # test stub
 
-    assert set(await erased(bench, fail_three_times)) == {"key 1", "key 3", "key 4"}
+    assert set(await keys_left_after_erasure(bench, fail_three_times)) == {"key 1", "key 3", "key 4"}
     assert list(dict.fromkeys(bench.feed.out)) == list(range(1, 8))
 
 
@@ -259,7 +265,7 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
 
     That must not destroy the key of a later change.
     """
-    bench = Bench()
+    bench = ProcessingHarness()
     (old, _), (new, _) = await bench.vault.reserve(2)
     event = bench.partition.create(event_spec())
     registration = bench.partition.registered(event, person="ann")
@@ -274,13 +280,13 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
     last = await bench.append_asked()
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert bool(await bench.vault.keys([new])) is not erased_first
 
 
 @pytest.mark.parametrize("erased", ["ann", "gina"])
 async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_contact(erased: str):
-    bench = Bench()
+    bench = ProcessingHarness()
     (contact, _), (old, _), (new, _) = await bench.vault.reserve(3)
     bench.partition.ask(ask.AdoptRules(TICKETING), actor=Actor.SYSTEM)
     event = bench.partition.create(event_spec())
@@ -299,14 +305,14 @@ async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_cont
     last = await bench.append_asked()
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
-    await drained(processor.relay)
+    await drain(processor.relay)
     expected = {"ann": {old, new}, "gina": {contact}}
     assert set(await bench.vault.keys([contact, old, new])) == expected[erased]
 
 
 async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change():
     """The erasure concerns only the data that existed then."""
-    bench = Bench()
+    bench = ProcessingHarness()
     erased, *kept = [key_id for key_id, _ in await bench.vault.reserve(4)]
     bench.partition.ask(ask.AdoptRules(TICKETING), actor=Actor.SYSTEM)
     event = bench.partition.create(event_spec())
@@ -322,5 +328,5 @@ async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change()
     last = await bench.append_asked()
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
-    await drained(processor.relay)
+    await drain(processor.relay)
     assert await bench.vault.existing([erased, *kept]) == set(kept)

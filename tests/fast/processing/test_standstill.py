@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections import Counter
 
 from tests.support.domain.partition import event_spec
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from veltrix.domain import limits
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Rejected, Unavailable
@@ -16,18 +16,18 @@ from veltrix.processing.standstill import StandstillWatch
 AFTER_MS = round(limits.STANDSTILL_S * 1000)
 
 
-class Watched:
+class WatchHarness:
     """A `StandstillWatch` on one partition, with a count of its change callbacks."""
 
     def __init__(self) -> None:
-        self.bench = Bench()
+        self.bench = ProcessingHarness()
         self.changes = 0
         self.watch = StandstillWatch(self.bench.log, self.bench.ledger, self.bench.clock, self.changed)
 
     def changed(self) -> None:
         self.changes += 1
 
-    async def look_after(self, *pauses_ms: int) -> dict[int, str]:
+    async def check_after(self, *pauses_ms: int) -> dict[int, str]:
         """Run the watch after each pause and return the stuck partitions."""
         for pause_ms in pauses_ms:
             self.bench.clock.ms += pause_ms
@@ -35,21 +35,21 @@ class Watched:
         return self.watch.found
 
 
-async def watched() -> Watched:
+async def harness_with_pending_records() -> WatchHarness:
     """Return a harness whose log has two undecided records."""
-    harness = Watched()
+    harness = WatchHarness()
     harness.bench.partition.create(event_spec())
     await harness.bench.append_asked()
     return harness
 
 
 async def test_repeated_failure_at_one_record_is_reported_once_with_the_remedy():
-    harness = await watched()
+    harness = await harness_with_pending_records()
     harness.watch.failed(0, Unavailable("the first error"))
-    assert await harness.look_after(0, AFTER_MS - 1) == {}
+    assert await harness.check_after(0, AFTER_MS - 1) == {}
     harness.watch.failed(0, Unavailable("the server crashed"))
     with captured() as lines:
-        stuck = await harness.look_after(1, 1_000)
+        stuck = await harness.check_after(1, 1_000)
     assert stuck[0].startswith("record 0 cannot be decided: the server crashed. Repair what this names.")
     assert stuck[0].endswith("veltrix record skip 0 0")
     assert [line["message"] for line in lines] == ["partition_stuck"]
@@ -57,46 +57,46 @@ async def test_repeated_failure_at_one_record_is_reported_once_with_the_remedy()
 
 
 async def test_report_is_cleared_once_the_partition_advances():
-    harness = await watched()
+    harness = await harness_with_pending_records()
     harness.watch.failed(0, Unavailable("the server crashed"))
-    await harness.look_after(0)
+    await harness.check_after(0)
     harness.watch.failed(0, Unavailable("the server crashed"))
-    assert await harness.look_after(AFTER_MS)
+    assert await harness.check_after(AFTER_MS)
     await harness.bench.run_until_decided(await harness.bench.processor(), 0)
     with captured() as lines:
-        assert await harness.look_after(0) == {}
+        assert await harness.check_after(0) == {}
     assert [line["message"] for line in lines] == ["partition_moves_again"]
     assert harness.changes == 2
 
 
 async def test_idle_partition_is_not_reported_after_a_transient_failure():
-    harness = await watched()
+    harness = await harness_with_pending_records()
     harness.watch.failed(0, Unavailable("a failover"))
     await harness.bench.run_until_decided(await harness.bench.processor(), 1)
-    assert await harness.look_after(0, AFTER_MS, AFTER_MS) == {}
+    assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
 
 
 async def test_ledger_outage_restarts_the_standstill_timer():
-    harness = await watched()
+    harness = await harness_with_pending_records()
     harness.watch.failed(0, Unavailable("no primary"))
-    await harness.look_after(0)
-    original_head, harness.bench.ledger.head = harness.bench.ledger.head, away
-    assert await harness.look_after(AFTER_MS, AFTER_MS) == {}
+    await harness.check_after(0)
+    original_head, harness.bench.ledger.head = harness.bench.ledger.head, unavailable_head
+    assert await harness.check_after(AFTER_MS, AFTER_MS) == {}
     harness.bench.ledger.head = original_head
-    await harness.look_after(0)
+    await harness.check_after(0)
     harness.watch.failed(0, Unavailable("the server crashed"))
-    assert await harness.look_after(AFTER_MS - 1) == {}
-    assert await harness.look_after(1)
+    assert await harness.check_after(AFTER_MS - 1) == {}
+    assert await harness.check_after(1)
 
 
 async def test_single_failure_is_not_reported():
     """The next owner may be cut off from the ledger. Skipping the record would lose a valid request."""
-    harness = await watched()
+    harness = await harness_with_pending_records()
     harness.watch.failed(0, Unavailable("a failover"))
-    assert await harness.look_after(0, AFTER_MS, AFTER_MS) == {}
+    assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
 
 
-async def away(_: int) -> None:
+async def unavailable_head(_: int) -> None:
     raise Unavailable("no primary")
 
 
@@ -104,7 +104,7 @@ async def test_service_reports_a_stuck_partition_and_recovers_without_restart(mo
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.001)
     monkeypatch.setattr(limits, "LAG_LOOK_S", 0.001)
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
-    bench = Bench()
+    bench = ProcessingHarness()
     bench.partition.create(event_spec())
     last = await bench.append_asked()
     bench.ledger.refuse = lambda _: Rejected("a defect of the ledger")

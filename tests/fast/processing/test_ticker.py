@@ -11,10 +11,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.asking import ENDS_S
 from tests.support.domain.partition import Partition, category, event_spec
+from tests.support.domain.random_commands import ENDS_S
 from tests.support.failing_database import FailingDatabase
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -26,7 +26,7 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import Due
 
 
-async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:
+async def create_hold(bench: ProcessingHarness, people: int = 2) -> tuple[str, list[str]]:
     """Create a one-seat event with a hold and a waitlist. Return the event and its registrations."""
     event = bench.partition.create(event_spec(1, holds=Holds(60), waitlist=Waitlist(5)))
     registrations = [bench.partition.registered(event) for _ in range(people)]
@@ -34,15 +34,15 @@ async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:
     return event, registrations
 
 
-async def status_of_event(bench: Bench, event: str) -> EventStatus:
+async def status_of_event(bench: ProcessingHarness, event: str) -> EventStatus:
     view = await bench.ledger.event(event)
     assert view is not None
     return view.event.status
 
 
 async def test_hold_expires_after_its_deadline_and_the_waitlist_advances():
-    bench = Bench()
-    _, [ann, bob] = await held(bench)
+    bench = ProcessingHarness()
+    _, [ann, bob] = await create_hold(bench)
     bench.clock.ms += 60_000
     assert await bench.ticker().tick() == 0, "the deadline must have passed"
     bench.clock.ms += 1
@@ -55,7 +55,7 @@ async def test_hold_expires_after_its_deadline_and_the_waitlist_advances():
 
 
 async def test_event_is_ended_once_after_its_end_time():
-    bench = Bench()
+    bench = ProcessingHarness()
     event = bench.partition.create(event_spec())
     await decide(bench, await bench.append_asked())
     bench.clock.ms += ENDS_S * 1000 + 1
@@ -67,13 +67,13 @@ async def test_event_is_ended_once_after_its_end_time():
     assert await bench.ticker().tick() == 0
 
 
-async def kinds_from(bench: Bench, offset: int) -> list[str]:
+async def kinds_from(bench: ProcessingHarness, offset: int) -> list[str]:
     """Return the kinds of the commands in the log, starting at `offset`."""
     return [decode_command(record.value).kind for record in await bench.log.read(0, offset, 10, 0)]
 
 
 async def test_each_reminder_is_triggered_once_when_due():
-    bench = Bench()
+    bench = ProcessingHarness()
     event = bench.partition.create(event_spec(reminders=(24, 1)))
     await decide(bench, await bench.append_asked())
     ticker = bench.ticker(NEWEST_RULES)
@@ -98,7 +98,7 @@ async def test_each_reminder_is_triggered_once_when_due():
 
 async def test_new_rules_are_adopted_once():
     """The command is not repeated while it is undecided, nor by another ticker afterwards."""
-    bench = Bench()
+    bench = ProcessingHarness()
     ticker = bench.ticker(NEWEST_RULES)
     for _ in range(2):
         assert await ticker.tick() == 0
@@ -114,7 +114,7 @@ async def test_new_rules_are_adopted_once():
 
 @pytest.mark.parametrize("held_back_by", ["an operator", "an older process"])
 async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_by: str):
-    bench = Bench()
+    bench = ProcessingHarness()
     ticker = bench.ticker(NEWEST_RULES)
     if held_back_by == "an operator":
         ticker.rules_version = NEWEST_RULES - 1
@@ -134,7 +134,7 @@ async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_b
 
 async def test_rules_are_adopted_again_after_an_older_process_was_there():
     """The older process may have quarantined the first command because it did not know the rules."""
-    bench = Bench()
+    bench = ProcessingHarness()
     ticker = bench.ticker(NEWEST_RULES)
     for known in (NEWEST_RULES, NEWEST_RULES - 1, NEWEST_RULES):
         bench.cluster.rules_known = known
@@ -144,7 +144,7 @@ async def test_rules_are_adopted_again_after_an_older_process_was_there():
 
 
 async def test_hold_expires_when_its_event_ends_earlier_than_planned():
-    bench = Bench()
+    bench = ProcessingHarness()
     spec = event_spec(holds=Holds(60 * 24 * 3600))
     bench.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
     event = bench.partition.create(spec)
@@ -164,7 +164,7 @@ async def test_hold_expires_when_its_event_ends_earlier_than_planned():
 
 
 async def test_unpaid_addon_expires_without_affecting_its_registration():
-    bench = Bench()
+    bench = ProcessingHarness()
     bench.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
     spec = event_spec(
         pools=(PoolSpec("main", 5), PoolSpec("dinner", 1)),
@@ -193,8 +193,8 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
 async def test_lagging_partition_is_skipped(monkeypatch: pytest.MonkeyPatch):
     """A confirmation of the hold may be among the undecided commands."""
     monkeypatch.setattr(limits, "TICK_LAG_MAX", 3)
-    bench = Bench()
-    event, _ = await held(bench)
+    bench = ProcessingHarness()
+    event, _ = await create_hold(bench)
     bench.clock.ms += 60_001
     for _ in range(4):
         bench.partition.register(event)
@@ -205,14 +205,14 @@ async def test_lagging_partition_is_skipped(monkeypatch: pytest.MonkeyPatch):
 
 
 async def test_partition_that_was_never_owned_is_skipped():
-    bench = Bench()
+    bench = ProcessingHarness()
     await bench.append(b"garbage")
     assert await bench.ticker().tick() == 0
 
 
 async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
-    bench = Bench()
-    await held(bench)
+    bench = ProcessingHarness()
+    await create_hold(bench)
     bench.clock.ms += 60_001
     for _ in range(2):
         await bench.ticker().tick()
@@ -231,8 +231,8 @@ async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
 
 async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.MonkeyPatch):
     """Sequential appends would each wait for the disk, so a round with many holds would take seconds."""
-    bench = Bench()
-    await held(bench)
+    bench = ProcessingHarness()
+    await create_hold(bench)
     dues = [Due("org_1", "evt_1", f"reg_{n}", 1, 1) for n in range(5)]
 
     async def due(*_: object, **__: object) -> list[Due]:
@@ -253,8 +253,8 @@ async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.Monkey
 
 
 async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypatch: pytest.MonkeyPatch):
-    bench = Bench()
-    await held(bench)
+    bench = ProcessingHarness()
+    await create_hold(bench)
     bench.clock.ms += 60_001
     errors: list[Exception] = [
         Unavailable("no primary"),
@@ -280,7 +280,7 @@ async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypa
 
 
 async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.MonkeyPatch):
-    bench = Bench(partitions=3)
+    bench = ProcessingHarness(partitions=3)
     queried: list[int] = []
 
     async def due(partition: int, *_: object, **__: object) -> list[Due]:
@@ -296,7 +296,7 @@ async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.M
 
 
 async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPatch):
-    bench = Bench(partitions=2)
+    bench = ProcessingHarness(partitions=2)
 
     async def due(*_: object, **__: object) -> list[Due]:
         bench.clock.ms += 250
@@ -308,7 +308,7 @@ async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPa
 
 
 async def test_second_ticker_takes_over_when_the_first_stops():
-    bench = Bench()
+    bench = ProcessingHarness()
     first, second = bench.ticker(), bench.ticker()
     first.interval_s = second.interval_s = 0.0
     tasks = [asyncio.create_task(ticker.run()) for ticker in (first, second)]
@@ -324,7 +324,7 @@ async def test_second_ticker_takes_over_when_the_first_stops():
 
 
 async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: pytest.MonkeyPatch):
-    bench = Bench()
+    bench = ProcessingHarness()
 
     async def failing_due(*_: object, **__: object) -> list[Due]:
         bench.clock.ms += 5_000
@@ -348,7 +348,7 @@ async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: py
 
 
 async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.MonkeyPatch):
-    bench = Bench()
+    bench = ProcessingHarness()
     partition = Partition()
     event = partition.create(event_spec(one_per_email=True))
     reserved = await bench.vault.reserve(3)
@@ -385,8 +385,8 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
 
 async def test_a_standby_ticker_extends_a_hold_once_after_an_outage(monkeypatch):
     """The outage has cost the active ticker its grant, so its successor must have noticed the outage too."""
-    database, bench = FailingDatabase(monkeypatch), Bench()
-    await held(bench)
+    database, bench = FailingDatabase(monkeypatch), ProcessingHarness()
+    await create_hold(bench)
     _, offset = await bench.log.bounds(0)
     monkeypatch.setattr(bench.coordinator, "acquire", lambda _: asyncio.Event().wait())
     ticker = bench.ticker()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.domain.partition import NOW_MS, event_spec
 from tests.support.manual_clock import ManualClock
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -22,32 +22,32 @@ from veltrix.processing.ticker import Ticker
 DAY_MS = 24 * 3600 * 1000
 
 
-class Wrong:
+class SkewedClock:
     """A clock whose wall time differs from `clock` by `skew_ms`."""
 
     def __init__(self, clock: ManualClock, skew_ms: int = 0) -> None:
-        self.clock, self.by_ms = clock, skew_ms
+        self.clock, self.skew_ms = clock, skew_ms
 
     def now_ms(self) -> int:
-        return self.clock.ms + self.by_ms
+        return self.clock.ms + self.skew_ms
 
     def monotonic_s(self) -> float:
         return self.clock.monotonic_s()
 
 
-async def kinds(bench: Bench, after: int = -1) -> list[str]:
+async def kinds(bench: ProcessingHarness, after: int = -1) -> list[str]:
     """Return the kinds of the commands in the log after an offset."""
     records = await bench.log.read(0, after + 1, 100, 0)
     return [decode_command(record.value).kind for record in records]
 
 
-async def under_rules(bench: Bench, version: int = Since.TIME_CORRECTION) -> Ticker:
+async def ticker_under_rules(bench: ProcessingHarness, version: int = Since.TIME_CORRECTION) -> Ticker:
     """Adopt a rules version and return a ticker for it."""
     bench.partition.ask(ask.AdoptRules(version), actor=Actor.SYSTEM)
     return bench.ticker(version)
 
 
-async def rounds(bench: Bench, ticker: Ticker, seconds: float) -> None:
+async def tick_for(bench: ProcessingHarness, ticker: Ticker, seconds: float) -> None:
     """Tick once a second and decide the resulting commands."""
     for _ in range(round(seconds)):
         bench.clock.ms += 1_000
@@ -57,7 +57,7 @@ async def rounds(bench: Bench, ticker: Ticker, seconds: float) -> None:
             await decide(bench, end - 1)
 
 
-async def wrong_hold(bench: Bench) -> tuple[str, int]:
+async def create_skewed_hold(bench: ProcessingHarness) -> tuple[str, int]:
     """Create a ten-minute hold while all clocks are a day ahead. Return its id and the last offset."""
     bench.clock.wrong_ms = DAY_MS
     bench.partition.now_ms = bench.clock.now_ms()
@@ -68,54 +68,54 @@ async def wrong_hold(bench: Bench) -> tuple[str, int]:
     return ann, last
 
 
-async def deadline_ms(bench: Bench, registration: str) -> int:
+async def deadline_ms(bench: ProcessingHarness, registration: str) -> int:
     stored = await bench.ledger.registration(registration)
     assert stored is not None and stored.hold_deadline_ms is not None
     return stored.hold_deadline_ms
 
 
 async def test_log_time_and_hold_deadline_follow_a_corrected_clock():
-    bench = Bench()
-    ticker = await under_rules(bench)
-    ann, last = await wrong_hold(bench)
-    await rounds(bench, ticker, 60)
+    bench = ProcessingHarness()
+    ticker = await ticker_under_rules(bench)
+    ann, last = await create_skewed_hold(bench)
+    await tick_for(bench, ticker, 60)
     bench.clock.wrong_ms = 0
-    await rounds(bench, ticker, 10)
+    await tick_for(bench, ticker, 10)
     head = await bench.ledger.head(0)
     assert head is not None
     assert NOW_MS + 60_000 <= head.log_time_ms <= bench.clock.ms
     assert await deadline_ms(bench, ann) == NOW_MS + 600_000
     assert await kinds(bench, last) == ["correct_time", "correct_hold"]
     bench.clock.ms = NOW_MS + 600_000
-    await rounds(bench, ticker, 2)
+    await tick_for(bench, ticker, 2)
     assert await status(bench, ann) is RegistrationStatus.EXPIRED
 
 
 async def test_hold_keeps_its_remaining_time_if_the_clock_is_fixed_during_downtime():
     """The hold's real age is unknown, so it keeps the time that remained at the last command."""
-    bench = Bench()
-    await under_rules(bench)
-    ann, _ = await wrong_hold(bench)
+    bench = ProcessingHarness()
+    await ticker_under_rules(bench)
+    ann, _ = await create_skewed_hold(bench)
     bench.clock.wrong_ms = 0
     bench.clock.ms += 3_600_000
-    await rounds(bench, bench.ticker(Since.TIME_CORRECTION), 10)
+    await tick_for(bench, bench.ticker(Since.TIME_CORRECTION), 10)
     left_ms = await deadline_ms(bench, ann) - bench.clock.ms
     assert 580_000 <= left_ms <= 600_000
 
 
 async def test_time_is_not_corrected_under_older_rules():
-    bench = Bench()
-    ticker = await under_rules(bench, Since.TIME_CORRECTION - 1)
-    _, last = await wrong_hold(bench)
+    bench = ProcessingHarness()
+    ticker = await ticker_under_rules(bench, Since.TIME_CORRECTION - 1)
+    _, last = await create_skewed_hold(bench)
     bench.clock.wrong_ms = 0
-    await rounds(bench, ticker, 10)
+    await tick_for(bench, ticker, 10)
     assert await kinds(bench, last) == []
 
 
 async def test_correction_is_not_repeated_while_undecided():
-    bench = Bench()
-    ticker = await under_rules(bench)
-    _, last = await wrong_hold(bench)
+    bench = ProcessingHarness()
+    ticker = await ticker_under_rules(bench)
+    _, last = await create_skewed_hold(bench)
     bench.clock.wrong_ms = 0
     for _ in range(100):
         bench.clock.ms += 1_000
@@ -125,16 +125,16 @@ async def test_correction_is_not_repeated_while_undecided():
 
 @pytest.mark.parametrize("skew_ms", [DAY_MS, -DAY_MS])
 async def test_log_time_stays_correct_if_the_logs_clock_is_wrong(skew_ms: int):
-    bench = Bench()
-    ticker = await under_rules(bench)
+    bench = ProcessingHarness()
+    ticker = await ticker_under_rules(bench)
     last = await bench.append_asked()
     await decide(bench, last)
-    bench.log._clock = Wrong(bench.clock, skew_ms)
+    bench.log._clock = SkewedClock(bench.clock, skew_ms)
     for minute in range(1, 4):
         bench.clock.ms = bench.partition.now_ms = NOW_MS + minute * 60_000
         bench.partition.create(event_spec(slug=f"event-{minute}"))
         await bench.append_asked(len(bench.partition.log) - 2)
-        await rounds(bench, ticker, 15)
+        await tick_for(bench, ticker, 15)
         head = await bench.ledger.head(0)
         assert head is not None
         assert abs(head.log_time_ms - bench.clock.ms) <= limits.TIME_BACK_MIN_MS + 5_000
@@ -146,16 +146,16 @@ async def test_a_ticker_with_a_wrong_clock_is_overruled(skew_ms: int):
 
     The ticker retries at most once a minute.
     """
-    bench = Bench()
-    ticker = await under_rules(bench)
+    bench = ProcessingHarness()
+    ticker = await ticker_under_rules(bench)
     last = await bench.append_asked()
     await decide(bench, last)
-    ticker._time.clock = Wrong(bench.clock, skew_ms)
+    ticker._time.clock = SkewedClock(bench.clock, skew_ms)
     for minute in range(1, 4):
         bench.clock.ms = bench.partition.now_ms = NOW_MS + minute * 60_000
         bench.partition.create(event_spec(slug=f"event-{minute}"))
         await bench.append_asked(len(bench.partition.log) - 2)
-        await rounds(bench, ticker, 15)
+        await tick_for(bench, ticker, 15)
         head = await bench.ledger.head(0)
         assert head is not None
         assert abs(head.log_time_ms - bench.clock.ms) <= 15_000

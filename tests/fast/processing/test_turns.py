@@ -9,7 +9,7 @@ from veltrix.domain import limits
 from veltrix.processing.turns import Turns
 
 
-async def batch(turns, takes_s):
+async def run_batch(turns, takes_s):
     """Hold a turn for `takes_s`. Return whether the batch had to wait, and for how many seconds."""
     now = asyncio.get_running_loop().time
     started_s = now()
@@ -23,9 +23,9 @@ async def batch(turns, takes_s):
 @in_simulated_time
 async def test_partitions_wait_for_each_other_but_not_for_a_stalled_one(first_s, waits_s):
     turns = Turns()
-    waits = await asyncio.gather(*(batch(turns, takes_s) for takes_s in (first_s, 0.01, 0.01)))
+    waits = await asyncio.gather(*(run_batch(turns, takes_s) for takes_s in (first_s, 0.01, 0.01)))
     assert waits == [(False, 0), *((True, wait_s) for wait_s in waits_s)]
-    assert await batch(turns, 0) == (False, 0)
+    assert await run_batch(turns, 0) == (False, 0)
 
 
 @in_simulated_time
@@ -33,6 +33,6 @@ async def test_cancelling_running_and_waiting_batches_frees_the_turn():
     turns = Turns()
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(
-            asyncio.gather(batch(turns, 60), batch(turns, 60), return_exceptions=True), 0.01
+            asyncio.gather(run_batch(turns, 60), run_batch(turns, 60), return_exceptions=True), 0.01
         )
-    assert await batch(turns, 0) == (False, 0)
+    assert await run_batch(turns, 0) == (False, 0)

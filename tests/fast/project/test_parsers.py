@@ -11,7 +11,7 @@ PACKAGES = (
     *("payments", "registrations", "schemas", "series", "site", "spreadsheets", "tasks"),
 )
 DIGITS = r"(?:\\d|\[0-\d\])+(?:[+*?]|\{[\d,]+\})?"
-SIGNS = {
+PARSER_PATTERNS = {
     "number_parsing": rf'fullmatch\(r?"(?:-\?)?{DIGITS}"|{DIGITS}[()?:]*\[(?:\.,|,\.)\]|replace\(",", "\."\)',
     "phone_numbers": r"\\\+\?.{0,12}\[(?:\\d|0-9)[^\]]",
     "date_parsing": rf"strptime\(|{DIGITS}\)?(?:[-/:]|\[[-./:h]+\])\(?{DIGITS}",
@@ -42,7 +42,7 @@ def parsers_in(source):
     return [
         module
         for line in source.splitlines()
-        for module, pattern in SIGNS.items()
+        for module, pattern in PARSER_PATTERNS.items()
         if re.search(pattern, line)
     ]
 

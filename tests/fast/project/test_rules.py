@@ -7,7 +7,7 @@ import pytest
 from tests.support.project import rules
 
 
-def at(path: str) -> PurePosixPath:
+def source_path(path: str) -> PurePosixPath:
     """Return a file's path as the checkers get it."""
     return PurePosixPath("veltrix") / path
 
@@ -36,7 +36,7 @@ def at(path: str) -> PurePosixPath:
     "path", ["domain/events/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
 )
 def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reported(path, source):
-    assert len(list(rules.outside_world_findings(source, at(path)))) == 1
+    assert len(list(rules.outside_world_findings(source, source_path(path)))) == 1
 
 
 @pytest.mark.parametrize(
@@ -53,14 +53,14 @@ def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reporte
 )
 def test_allowed_uses_pass(path, source):
     """The same names in other packages, and similar names, give no finding."""
-    assert list(rules.outside_world_findings(source, at(path))) == []
+    assert list(rules.outside_world_findings(source, source_path(path))) == []
 
 
 @pytest.mark.parametrize("source", ["hash('a')", "id(object())"])
 def test_hash_and_id_are_reported_only_in_the_domain(source):
     """Their results differ between processes, but a replay must be deterministic."""
-    assert len(list(rules.outside_world_findings(source, at("domain/events/event.py")))) == 1
-    assert list(rules.outside_world_findings(source, at("processing/processor.py"))) == []
+    assert len(list(rules.outside_world_findings(source, source_path("domain/events/event.py")))) == 1
+    assert list(rules.outside_world_findings(source, source_path("processing/processor.py"))) == []
 
 
 @pytest.mark.parametrize(("source", "findings"), [("", 1), ("x = 1", 1), ("'Purpose.'\ndef f(): ...", 0)])
@@ -78,8 +78,11 @@ def test_long_functions_are_found():
 
 def test_test_names_of_fewer_than_three_words_are_reported():
     too_short = "class T:\n    def test_refund(self): ...\nasync def test_late_refund(): ..."
-    assert len(list(rules.claim_findings(too_short))) == 2
-    assert list(rules.claim_findings("def helper(): ...\ndef test_late_refund_is_refused(): ...")) == []
+    assert len(list(rules.short_test_name_findings(too_short))) == 2
+    assert (
+        list(rules.short_test_name_findings("def helper(): ...\ndef test_late_refund_is_refused(): ..."))
+        == []
+    )
 
 
 @pytest.mark.parametrize(

@@ -64,14 +64,14 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
         yield "outside world", rules.outside_world_findings(source, module)
         yield "docstrings", rules.docstring_findings(source)
     if path.is_relative_to(ROOT / "tests"):
-        yield "claims", rules.claim_findings(source)
+        yield "claims", rules.short_test_name_findings(source)
     else:
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
 
 
 @pytest.fixture(scope="module")
-def found(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
+def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     """Return the findings of each rule in all files, as "path:line: message".
 
     Checking 1,300 files takes ten seconds, so a file's findings are cached until it or the rules change.
@@ -102,20 +102,20 @@ def report(findings: list[str]) -> None:
         pytest.fail("\n".join(findings), pytrace=False)
 
 
-def test_the_outside_world_comes_through_ports(found):
+def test_the_outside_world_comes_through_ports(findings_by_rule):
     """Core packages must not use clocks, randomness, threads, the environment or files directly."""
-    report(found["outside world"])
+    report(findings_by_rule["outside world"])
 
 
-def test_modules_have_docstrings(found):
-    report(found["docstrings"])
+def test_modules_have_docstrings(findings_by_rule):
+    report(findings_by_rule["docstrings"])
 
 
-def test_objects_get_their_dependencies_through_the_constructor(found):
+def test_objects_get_their_dependencies_through_the_constructor(findings_by_rule):
     """No callable attribute is set after construction, and no constructor sets another object's
     attributes.
     """
-    late = found["late binding"]
+    late = findings_by_rule["late binding"]
     findings = [finding for finding in late if not finding.startswith(tuple(LATE_BINDING))]
     findings += [
         f"{path}: its exemption is needless"
@@ -137,9 +137,9 @@ def test_files_are_short():
     report(findings)
 
 
-def test_functions_are_short(found):
+def test_functions_are_short(findings_by_rule):
     """A function has at most 60 lines, or an exemption with a reason. Unnecessary exemptions fail too."""
-    long = {finding.partition(": ")[0]: finding for finding in found["long functions"]}
+    long = {finding.partition(": ")[0]: finding for finding in findings_by_rule["long functions"]}
     findings = [f"{finding} lines" for key, finding in long.items() if not LONG_FUNCTIONS.get(key)]
     findings += [f"{key}: its exemption is needless" for key in LONG_FUNCTIONS if key not in long]
     report(findings)
@@ -175,13 +175,13 @@ def test_every_test_is_in_a_suite():
     report(findings)
 
 
-def test_every_test_states_its_claim(found):
-    report(found["claims"])
+def test_every_test_states_its_claim(findings_by_rule):
+    report(findings_by_rule["claims"])
 
 
-def test_every_exemption_says_why(found):
+def test_every_exemption_says_why(findings_by_rule):
     """Each lint or type exemption has its reason in the same comment."""
-    report(found["exemptions"])
+    report(findings_by_rule["exemptions"])
 
 
 def test_pages_work_under_a_path_prefix():

@@ -2,19 +2,19 @@
 
 from contextlib import suppress
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 from veltrix.ports.documents import Selection
 from veltrix.ports.errors import Unavailable
 
 
-async def changes(house, **query):
+async def audit_entries(platform, **query):
     """Return the entries that match a query, from all pages."""
     entries, cursor = [], ""
     while cursor is not None:
         params = query | ({"cursor": cursor} if cursor else {})
-        body = (await house.organizer.get("/v1/audit-log", params=params)).json()
+        body = (await platform.organizer.get("/v1/audit-log", params=params)).json()
         entries += body["items"]
         cursor = body["next_cursor"]
     return entries
@@ -22,20 +22,22 @@ async def changes(house, **query):
 
 async def test_changes_by_organizers_are_recorded():
     """Reads, refused requests, retries and attendees' own changes are not recorded."""
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event)).json()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event)).json()
         ada = created["registration"]["id"]
-        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
-        bo = (await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))).json()
+        await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
+        bo = (await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))).json()
         ticket = bo["registration"]["seats"][0]["ticket"]
         for undo in (False, True, True):
             scan = {"ticket": ticket, "scan_id": f"scan-{undo}", "undo": undo}
-            assert (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
-        await house.organizer.patch(f"/v1/registrations/{ada}/note", json={"text": "Gone"})
-        assert (await house.organizer.post(f"/v1/registrations/{ada}/confirm")).status_code == 409
-        await house.organizer.get(f"/v1/registrations/{ada}")
-        entries = await changes(house)
+            assert (
+                await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+            ).status_code == 200
+        await platform.organizer.patch(f"/v1/registrations/{ada}/note", json={"text": "Gone"})
+        assert (await platform.organizer.post(f"/v1/registrations/{ada}/confirm")).status_code == 409
+        await platform.organizer.get(f"/v1/registrations/{ada}")
+        entries = await audit_entries(platform)
         registration = bo["registration"]["id"]
         assert [(entry["operation"], entry["target"]) for entry in entries] == [
             ("changeNote", ada),
@@ -46,31 +48,38 @@ async def test_changes_by_organizers_are_recorded():
             ("createEvent", None),
         ]
         assert {entry["event"] for entry in entries} == {event}
-        assert {entry["by"]["id"] for entry in entries} == {(await house.access.keys())[0].id}
-        assert await changes(house, registration=ada) == entries[:1]
-        assert await changes(house, operation="checkIn,openEvent", limit=1) == [entries[2], entries[4]]
-        assert await changes(house, event="evt_other") == await changes(house, by="nobody") == []
-        (stored, *_) = await house.documents.documents(Selection("acme", "audit"), 1)
+        assert {entry["by"]["id"] for entry in entries} == {(await platform.access.keys())[0].id}
+        assert await audit_entries(platform, registration=ada) == entries[:1]
+        assert await audit_entries(platform, operation="checkIn,openEvent", limit=1) == [
+            entries[2],
+            entries[4],
+        ]
+        assert (
+            await audit_entries(platform, event="evt_other")
+            == await audit_entries(platform, by="nobody")
+            == []
+        )
+        (stored, *_) = await platform.documents.documents(Selection("acme", "audit"), 1)
         assert stored.expires_ms - stored.created_ms == limits.AUDIT_LOG_DAYS * 24 * 3_600_000
 
 
 async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_organizers():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         owner = await browser()
         await owner.open(f"/console/events/{event}")
         await owner.send({"action": "close"})
-        (entry,) = await changes(house, by="the OWN")
+        (entry,) = await audit_entries(platform, by="the OWN")
         assert (entry["operation"], entry["by"]["name"]) == ("closeEvent", "The owner")
-        reader = house.client(await house.new_key("read"))
+        reader = platform.client(await platform.new_key("read"))
         assert (await reader.get("/v1/audit-log")).status_code == 403
-        stranger = house.client(await house.new_key("write", organizer="other"))
+        stranger = platform.client(await platform.new_key("write", organizer="other"))
         assert (await stranger.get("/v1/audit-log")).json()["items"] == []
 
 
 async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once(monkeypatch):
-    async with a_house() as house:
-        log, add = house.service.base.audit_log, house.documents.add
+    async with running_platform() as platform:
+        log, add = platform.service.base.audit_log, platform.documents.add
         await log.flush()
 
         async def add_then_fail(documents):
@@ -78,26 +87,26 @@ async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once
             raise Unavailable("gone")
 
         with monkeypatch.context() as patched:
-            patched.setattr(house.documents, "add", add_then_fail)
+            patched.setattr(platform.documents, "add", add_then_fail)
             patched.setattr(limits, "AUDIT_WAITING_MAX", 2)
             for _ in range(3):
-                await house.open_event()
+                await platform.open_event()
             with suppress(Unavailable):
                 await log.flush()
-        assert [entry["operation"] for entry in await changes(house)] == ["openEvent", "createEvent"]
+        assert [entry["operation"] for entry in await audit_entries(platform)] == ["openEvent", "createEvent"]
 
 
 async def test_dry_run_is_not_logged_but_dry_run_false_is():
-    async with a_house() as house:
-        event = await house.open_event()
-        assert (await house.organizer.post(f"/v1/events/{event}/close?dry_run=true")).status_code == 400
-        closed = await house.organizer.post(f"/v1/events/{event}/close?dry_run=false")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        assert (await platform.organizer.post(f"/v1/events/{event}/close?dry_run=true")).status_code == 400
+        closed = await platform.organizer.post(f"/v1/events/{event}/close?dry_run=false")
         assert closed.json()["status"] == "closed"
-        checked = await house.organizer.post(
+        checked = await platform.organizer.post(
             f"/v1/events/{event}/imports?dry_run=true",
             content="name,email,categories\nAda,ada@example.org,std\n",
             headers={"content-type": "text/csv"},
         )
         assert checked.status_code == 200, checked.text
-        operations = [entry["operation"] for entry in await changes(house)]
+        operations = [entry["operation"] for entry in await audit_entries(platform)]
         assert operations == ["closeEvent", "openEvent", "createEvent"]

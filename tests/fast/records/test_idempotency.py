@@ -4,10 +4,10 @@ and expiry.
 
 import asyncio
 
-from tests.support.house import person, strong_key
-from tests.support.outages import a_simulated_house, in_simulated_time, let_pass
-from tests.support.payments.refunds import paid
-from tests.support.payments.shop import a_shop
+from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
+from tests.support.payments.refunds import buy_online
+from tests.support.payments.shop import online_shop
+from tests.support.platform import person, strong_key
 from tests.support.series.bookings import book, booking, open_dates
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
@@ -17,14 +17,14 @@ KEY = {"idempotency-key": "order-1"}
 READER = {"scopes": ["read"], "label": "Website"}
 
 
-def records_of(house):
-    return [key for key in house.documents._documents if key[1] == KIND]
+def records_of(platform):
+    return [key for key in platform.documents._documents if key[1] == KIND]
 
 
-def forget_keys(house):
+def forget_keys(platform):
     """Delete the idempotency records, as if release 0.7.0, which stored none, had handled the requests."""
-    for key in records_of(house):
-        del house.documents._documents[key]
+    for key in records_of(platform):
+        del platform.documents._documents[key]
 
 
 def outcome(response):
@@ -34,16 +34,18 @@ def outcome(response):
 
 async def test_a_second_refund_under_one_key_is_refused():
     """This also holds if release 0.7.0 made the first refund, or its idempotency record has expired."""
-    async with a_shop() as (house, provider, event):
-        registration, _, payment = await paid(house, provider, event)
+    async with online_shop() as (platform, provider, event):
+        registration, _, payment = await buy_online(platform, provider, event)
 
         def refund(amount_minor):
             body = {"payment": payment, "amount_minor": amount_minor}
-            return house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body, headers=KEY)
+            return platform.organizer.post(
+                f"/v1/registrations/{registration}/refunds", json=body, headers=KEY
+            )
 
         assert outcome(await refund(100)) == (200, "")
         assert outcome(await refund(700)) == (422, "key_reused")
-        forget_keys(house)
+        forget_keys(platform)
         assert outcome(await refund(700)) == (422, "key_reused")
         assert [entry["amount_minor"] for entry in (await refund(100)).json()["refunds"]] == [100]
 
@@ -51,22 +53,22 @@ async def test_a_second_refund_under_one_key_is_refused():
 @in_simulated_time
 async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys():
     """Booking and series ids are derived from the idempotency key alone."""
-    async with a_simulated_house() as house:
-        events, key = await open_dates(house, [5, 5, 5]), strong_key()
+    async with simulated_platform() as platform:
+        events, key = await open_dates(platform, [5, 5, 5]), strong_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
-        booked = (await book(house, booking(events[:2]), key)).json()["id"]
-        created = (await house.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"]
-        forget_keys(house)
-        assert outcome(await book(house, booking(events), key)) == (422, "key_reused")
-        assert (await book(house, booking(events[:2]), key)).json()["id"] == booked
-        assert (await house.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"] == created
+        booked = (await book(platform, booking(events[:2]), key)).json()["id"]
+        created = (await platform.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"]
+        forget_keys(platform)
+        assert outcome(await book(platform, booking(events), key)) == (422, "key_reused")
+        assert (await book(platform, booking(events[:2]), key)).json()["id"] == booked
+        assert (await platform.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"] == created
 
 
 @in_simulated_time
 async def test_a_concurrent_repetition_waits_for_the_first_request():
     """A retry that waits too long gets a 503, even if the first request outlasts its lease."""
-    async with a_simulated_house() as house:
-        add, calls = house.access.add, []
+    async with simulated_platform() as platform:
+        add, calls = platform.access.add, []
 
         async def add_slowly(key):
             calls.append(key)
@@ -75,9 +77,9 @@ async def test_a_concurrent_repetition_waits_for_the_first_request():
 
         async def create(delay_s):
             await asyncio.sleep(delay_s)
-            return await house.organizer.post("/v1/keys", json=READER, headers=KEY)
+            return await platform.organizer.post("/v1/keys", json=READER, headers=KEY)
 
-        house.access.add = add_slowly
+        platform.access.add = add_slowly
         responses = await asyncio.gather(
             *map(create, (0, 2 * limits.JOB_LEASE_S, 3 * limits.JOB_LEASE_S - 1))
         )
@@ -87,29 +89,29 @@ async def test_a_concurrent_repetition_waits_for_the_first_request():
 
 @in_simulated_time
 async def test_retry_completes_a_request_with_an_unknown_outcome():
-    async with a_simulated_house() as house:
-        add = house.access.add
+    async with simulated_platform() as platform:
+        add = platform.access.add
 
         async def add_and_fail(key):
             await add(key)
             raise OutcomeUnknown("the connection broke")
 
-        house.access.add = add_and_fail
-        assert (await house.organizer.post("/v1/keys", json=READER, headers=KEY)).status_code == 503
-        other = await house.organizer.post("/v1/keys", json={"scopes": ["admin"]}, headers=KEY)
+        platform.access.add = add_and_fail
+        assert (await platform.organizer.post("/v1/keys", json=READER, headers=KEY)).status_code == 503
+        other = await platform.organizer.post("/v1/keys", json={"scopes": ["admin"]}, headers=KEY)
         assert outcome(other) == (422, "key_reused")
-        secret = (await house.organizer.post("/v1/keys", json=READER, headers=KEY)).json()["secret"]
-        assert (await house.client(secret).get("/v1/events")).status_code == 200
-        assert len(await house.access.keys()) == 2
+        secret = (await platform.organizer.post("/v1/keys", json=READER, headers=KEY)).json()["secret"]
+        assert (await platform.client(secret).get("/v1/events")).status_code == 200
+        assert len(await platform.access.keys()) == 2
 
 
 @in_simulated_time
 async def test_refusal_frees_the_key_and_json_formatting_is_ignored():
-    async with a_simulated_house() as house:
-        assert (await house.organizer.post("/v1/keys", json={"scopes": 1}, headers=KEY)).status_code == 422
-        assert outcome(await house.organizer.post("/v1/keys", json=READER, headers=KEY)) == (200, "")
+    async with simulated_platform() as platform:
+        assert (await platform.organizer.post("/v1/keys", json={"scopes": 1}, headers=KEY)).status_code == 422
+        assert outcome(await platform.organizer.post("/v1/keys", json=READER, headers=KEY)) == (200, "")
         respelled = '{ "label": "Website",\n "scopes": ["read"] }'
-        assert outcome(await house.organizer.post("/v1/keys", content=respelled, headers=KEY)) == (
+        assert outcome(await platform.organizer.post("/v1/keys", content=respelled, headers=KEY)) == (
             200,
             "true",
         )
@@ -118,8 +120,8 @@ async def test_refusal_frees_the_key_and_json_formatting_is_ignored():
 @in_simulated_time
 async def test_a_late_repetition_does_not_undo_a_later_change():
     """The retry returns the current state, and does not recreate a deleted resource."""
-    async with a_simulated_house() as house:
-        client = house.organizer
+    async with simulated_platform() as platform:
+        client = platform.organizer
         await client.put("/v1/branding", json={"name": "First"}, headers=KEY)
         await client.put("/v1/branding", json={"name": "Second"})
         assert (await client.put("/v1/branding", json={"name": "First"}, headers=KEY)).json()[
@@ -137,19 +139,20 @@ async def test_a_late_repetition_does_not_undo_a_later_change():
 @in_simulated_time
 async def test_idempotency_key_is_scoped_to_its_caller():
     """Another API key, another link, or a stranger with a short key learns nothing of the first request."""
-    async with a_simulated_house() as house:
-        colleague = house.client(await house.new_key("admin"))
+    async with simulated_platform() as platform:
+        colleague = platform.client(await platform.new_key("admin"))
         created = [
-            await client.post("/v1/keys", json=READER, headers=KEY) for client in (house.organizer, colleague)
+            await client.post("/v1/keys", json=READER, headers=KEY)
+            for client in (platform.organizer, colleague)
         ]
         assert created[0].json()["secret"] != created[1].json()["secret"]
-        event = await house.open_event()
+        event = await platform.open_event()
         for name in "Ada", "Bo":
-            link = (await house.register(event, person(name))).json()["link"]
+            link = (await platform.register(event, person(name))).json()["link"]
             path, body = f"/v1/registrations/{link}/address", {"email": f"{name}@example.net"}
-            assert outcome(await house.public.post(path, json=body, headers=KEY)) == (204, "")
+            assert outcome(await platform.public.post(path, json=body, headers=KEY)) == (204, "")
         for email in "ada@example.org", "ada@example.org", "bo@example.org":
-            assert outcome(await house.public.post("/v1/tickets", json={"email": email}, headers=KEY)) == (
+            assert outcome(await platform.public.post("/v1/tickets", json={"email": email}, headers=KEY)) == (
                 204,
                 "",
             )
@@ -158,12 +161,12 @@ async def test_idempotency_key_is_scoped_to_its_caller():
 @in_simulated_time
 async def test_records_expire_and_registering_stores_none():
     """Storage must stay bounded, and registration is the hot path."""
-    async with a_simulated_house() as house:
-        await house.register(await house.open_event())
-        assert records_of(house) == []
-        await house.organizer.put("/v1/branding", json={"name": "Acme"}, headers=KEY)
-        await house.public.post("/v1/tickets", json={"email": "ada@example.org"})
-        await let_pass(hours=24 * limits.PUBLIC_IDEMPOTENCY_KEY_DAYS + 1, retries=1)
-        assert len(records_of(house)) == 1
-        await let_pass(hours=24 * limits.IDEMPOTENCY_KEY_DAYS, retries=1)
-        assert records_of(house) == []
+    async with simulated_platform() as platform:
+        await platform.register(await platform.open_event())
+        assert records_of(platform) == []
+        await platform.organizer.put("/v1/branding", json={"name": "Acme"}, headers=KEY)
+        await platform.public.post("/v1/tickets", json={"email": "ada@example.org"})
+        await advance_hours(hours=24 * limits.PUBLIC_IDEMPOTENCY_KEY_DAYS + 1, retries=1)
+        assert len(records_of(platform)) == 1
+        await advance_hours(hours=24 * limits.IDEMPOTENCY_KEY_DAYS, retries=1)
+        assert records_of(platform) == []

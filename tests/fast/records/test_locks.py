@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house, until
 from tests.support.imports.files import LIST, ROOM, send
 from tests.support.imports.sheets import column
+from tests.support.platform import running_platform, until
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
@@ -63,13 +63,13 @@ async def test_expired_lock_is_taken_over_and_its_holder_notices(processes, monk
 
 
 async def test_import_fails_every_row_if_the_lock_store_is_unavailable(monkeypatch):
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
 
         async def fail(*_):
             raise Unavailable("documents.db is gone")
 
-        monkeypatch.setattr(house.documents, "document", fail)
-        rows, last = await send(house, event, LIST)
+        monkeypatch.setattr(platform.documents, "document", fail)
+        rows, last = await send(platform, event, LIST)
         assert column(rows, "result") == ["failed"] * 2, rows
         assert last["summary"]["failed"] == 2

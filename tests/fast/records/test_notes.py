@@ -1,115 +1,125 @@
 """Organizers' notes and tags about registrations."""
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
 from veltrix.registrations.people_index import PeopleIndex
 
 
-async def changed(house, registration, **body):
+async def change_note(platform, registration, **body):
     """Change a note and return the response body."""
-    response = await house.organizer.patch(f"/v1/registrations/{registration}/note", json=body)
+    response = await platform.organizer.patch(f"/v1/registrations/{registration}/note", json=body)
     assert response.status_code == 200, response.text
     return response.json()
 
 
-async def names(house, event, **query):
-    body = (await house.organizer.get(f"/v1/events/{event}/registrations", params=query)).json()
+async def search_names(platform, event, **query):
+    body = (await platform.organizer.get(f"/v1/events/{event}/registrations", params=query)).json()
     return [row["contact"]["name"] for row in body["items"]]
 
 
 async def test_notes_and_tags_are_found_and_exported():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         ada, bo = [
-            (await house.register(event, person(name))).json()["registration"]["id"] for name in ("Ada", "Bo")
+            (await platform.register(event, person(name))).json()["registration"]["id"]
+            for name in ("Ada", "Bo")
         ]
-        assert await names(house, event, tag="vip") == []
-        note = await changed(house, ada, text="Arrives late", tags=["VIP", "Vip", "speaker"])
+        assert await search_names(platform, event, tag="vip") == []
+        note = await change_note(platform, ada, text="Arrives late", tags=["VIP", "Vip", "speaker"])
         assert (note["text"], note["tags"], note["version"]) == ("Arrives late", ["VIP", "speaker"], 1)
-        assert (await changed(house, ada, add_tags=["vip"], text="Arrives late"))["version"] == 1
-        assert (await changed(house, ada, remove_tags=["Speaker"], add_tags=["press"]))["tags"] == [
+        assert (await change_note(platform, ada, add_tags=["vip"], text="Arrives late"))["version"] == 1
+        assert (await change_note(platform, ada, remove_tags=["Speaker"], add_tags=["press"]))["tags"] == [
             "VIP",
             "press",
         ]
-        await changed(house, bo, add_tags=["press"])
-        assert await names(house, event, tag="vip") == await names(house, event, q="late ada") == ["Ada"]
-        assert await names(house, event, tag="VIP,press") == ["Bo", "Ada"]
-        assert await names(house, event, tag="speaker") == []
-        totals = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+        await change_note(platform, bo, add_tags=["press"])
+        assert (
+            await search_names(platform, event, tag="vip")
+            == await search_names(platform, event, q="late ada")
+            == ["Ada"]
+        )
+        assert await search_names(platform, event, tag="VIP,press") == ["Bo", "Ada"]
+        assert await search_names(platform, event, tag="speaker") == []
+        totals = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
         assert totals["tags"] == {"press": 2, "VIP": 1}
-        new_index = PeopleIndex(house.ledger, house.vault, house.service.base.stores.notes)
+        new_index = PeopleIndex(platform.ledger, platform.vault, platform.service.base.stores.notes)
         assert (await new_index.totals(event)).tags == totals["tags"]
-        rows = (await house.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
+        rows = (await platform.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]
         assert ',Arrives late,"VIP, press",' in rows[1]
 
 
 async def test_only_organizers_see_notes():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event)).json()
-        await changed(house, created["registration"]["id"], text="Secret", tags=["hidden"])
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event)).json()
+        await change_note(platform, created["registration"]["id"], text="Secret", tags=["hidden"])
         path = f"/v1/registrations/{created['link']}"
         for suffix in ("", "/export"):
-            response = await house.public.get(path + suffix)
+            response = await platform.public.get(path + suffix)
             assert response.status_code == 200
             assert "Secret" not in response.text and "hidden" not in response.text
-        assert (await house.public.get(f"{path}/note")).status_code == 401
-        assert (await house.organizer.get(f"{path}/note")).json()["type"].endswith("organizers_only")
-        reader = house.client(await house.new_key("read"))
+        assert (await platform.public.get(f"{path}/note")).status_code == 401
+        assert (await platform.organizer.get(f"{path}/note")).json()["type"].endswith("organizers_only")
+        reader = platform.client(await platform.new_key("read"))
         note = f"/v1/registrations/{created['registration']['id']}/note"
         assert (await reader.get(note)).json()["text"] == "Secret"
         assert (await reader.patch(note, json={"text": "x"})).status_code == 403
-        stranger = house.client(await house.new_key("write", organizer="other"))
+        stranger = platform.client(await platform.new_key("write", organizer="other"))
         assert (await stranger.get(note)).status_code == 404
-        report = await house.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
+        report = await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
         assert report.json()["events"][0]["notes"][0]["text"] == "Secret"
 
 
 async def test_a_note_is_erased_with_its_person():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         ada, bo = [
-            (await house.register(event, person(name))).json()["registration"]["id"] for name in ("Ada", "Bo")
+            (await platform.register(event, person(name))).json()["registration"]["id"]
+            for name in ("Ada", "Bo")
         ]
-        await changed(house, ada, text="Secret", tags=["vip"])
-        await changed(house, bo, text="Kept")
-        assert await names(house, event, q="secret") == ["Ada"]
-        (stored,) = await house.documents.documents(Selection("acme", "note", about=ada), 9)
+        await change_note(platform, ada, text="Secret", tags=["vip"])
+        await change_note(platform, bo, text="Kept")
+        assert await search_names(platform, event, q="secret") == ["Ada"]
+        (stored,) = await platform.documents.documents(Selection("acme", "note", about=ada), 9)
         assert b"Secret" not in stored.content
-        await erase(house, event, "ada@example.org")
+        await erase(platform, event, "ada@example.org")
         path = f"/v1/events/{event}/registrations"
         for query in ({"q": "secret"}, {"tag": "vip"}):
-            assert (await house.organizer.get(path, params=query)).json()["total"] == 0
+            assert (await platform.organizer.get(path, params=query)).json()["total"] == 0
         note = f"/v1/registrations/{ada}/note"
-        assert (await house.organizer.get(note)).json()["text"] == ""
+        assert (await platform.organizer.get(note)).json()["text"] == ""
         assert (
-            (await house.organizer.patch(note, json={"text": "x"})).json()["type"].endswith("person_erased")
+            (await platform.organizer.patch(note, json={"text": "x"}))
+            .json()["type"]
+            .endswith("person_erased")
         )
-        assert await names(house, event, q="kept") == ["Bo"]
+        assert await search_names(platform, event, q="kept") == ["Bo"]
 
 
 async def test_stale_if_match_is_refused_and_tag_edits_accumulate():
-    async with a_house() as house:
-        event = await house.open_event()
-        ada = (await house.register(event)).json()["registration"]["id"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        ada = (await platform.register(event)).json()["registration"]["id"]
         path = f"/v1/registrations/{ada}/note"
-        etag = (await house.organizer.get(path)).headers["etag"]
-        await changed(house, ada, text="First")
-        late = await house.organizer.patch(path, json={"text": "Second"}, headers={"if-match": etag})
+        etag = (await platform.organizer.get(path)).headers["etag"]
+        await change_note(platform, ada, text="First")
+        late = await platform.organizer.patch(path, json={"text": "Second"}, headers={"if-match": etag})
         assert (late.status_code, late.json()["type"]) == (412, "urn:veltrix:problem:precondition_failed")
         for number in range(25):
             body = {"add_tags": [f"t{number}"], "remove_tags": [f"t{number - 10}"]}
-            assert (await house.organizer.patch(path, json=body)).status_code == 200
-        assert (await house.organizer.get(path)).json()["tags"] == [f"t{number}" for number in range(15, 25)]
+            assert (await platform.organizer.patch(path, json=body)).status_code == 200
+        assert (await platform.organizer.get(path)).json()["tags"] == [
+            f"t{number}" for number in range(15, 25)
+        ]
 
 
 async def test_invalid_note_is_refused_with_the_field_name():
-    async with a_house() as house:
-        event = await house.open_event()
-        ada = (await house.register(event)).json()["registration"]["id"]
-        await changed(house, ada, tags=[str(number) for number in range(20)])
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        ada = (await platform.register(event)).json()["registration"]["id"]
+        await change_note(platform, ada, tags=[str(number) for number in range(20)])
         for body, field in (
             ({"text": "x" * 5_001}, "/text"),
             ({"tags": ["a,b"]}, "/tags/0"),
@@ -117,7 +127,7 @@ async def test_invalid_note_is_refused_with_the_field_name():
             ({"add_tags": ["one more"]}, "/add_tags"),
             ({"tag": "x"}, "/tag"),
         ):
-            response = await house.organizer.patch(f"/v1/registrations/{ada}/note", json=body)
+            response = await platform.organizer.patch(f"/v1/registrations/{ada}/note", json=body)
             assert (response.status_code, response.json()["errors"][0]["field"]) == (422, field), (
                 response.text
             )
@@ -125,11 +135,11 @@ async def test_invalid_note_is_refused_with_the_field_name():
 
 async def test_earlier_notes_are_erased_with_a_guest():
     """Earlier notes may be about the guest, although the guest has a separate key. Later notes are kept."""
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         seats = [{"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}]
-        ada = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]["id"]
+        ada = (await platform.register(event, person("Ada") | {"seats": seats})).json()["registration"]["id"]
         for text, kept in (("Bo is diabetic", ""), ("Front row", "Front row")):
-            await changed(house, ada, text=text)
-            await erase(house, event, "bo@example.org")
-            assert (await house.organizer.get(f"/v1/registrations/{ada}/note")).json()["text"] == kept
+            await change_note(platform, ada, text=text)
+            await erase(platform, event, "bo@example.org")
+            assert (await platform.organizer.get(f"/v1/registrations/{ada}/note")).json()["text"] == kept

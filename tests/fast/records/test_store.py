@@ -4,15 +4,15 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.records.store import RecordStore
 
 
 async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
     subjects = [f"thing-{number}" for number in range(2 * limits.PAGE_MAX_ROWS + 1)]
-    async with a_house() as house:
-        records = RecordStore(house.documents, house.signer, house.entropy, "test", str)
+    async with running_platform() as platform:
+        records = RecordStore(platform.documents, platform.signer, platform.entropy, "test", str)
         for age, created_ms in (("old", 1), ("new", 2)):
             await records.add(
                 *(
@@ -20,9 +20,9 @@ async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
                     for subject in subjects
                 )
             )
-        sizes, read = [], house.documents.latest
+        sizes, read = [], platform.documents.latest
         monkeypatch.setattr(
-            house.documents, "latest", lambda *args: sizes.append(len(args[2])) or read(*args)
+            platform.documents, "latest", lambda *args: sizes.append(len(args[2])) or read(*args)
         )
         latest = await records.latest("acme", [*subjects, "unknown"])
     assert sorted((record.document.about, record.value) for record in latest) == [
@@ -35,8 +35,8 @@ async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
 async def test_a_scan_yields_each_record_once(monkeypatch, count):
     """Records of the same age are neither lost nor repeated at the edge of a page."""
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
-    async with a_house() as house:
-        records = RecordStore(house.documents, house.signer, house.entropy, "test", int)
+    async with running_platform() as platform:
+        records = RecordStore(platform.documents, platform.signer, platform.entropy, "test", int)
         await records.add(records.new("acme", "other", -1, 1, event="another"))
         await records.add(*(records.new("acme", str(n), n, n // 2, event="one") for n in range(count)))
         scanned = await records.load_all("acme", event="one")
@@ -48,16 +48,16 @@ async def test_concurrent_updates_all_count(monkeypatch):
 
     An update function that returns `None` writes nothing.
     """
-    async with a_house() as house:
-        records = RecordStore(house.documents, house.signer, house.entropy, "test", int)
-        read = house.documents.document
+    async with running_platform() as platform:
+        records = RecordStore(platform.documents, platform.signer, platform.entropy, "test", int)
+        read = platform.documents.document
 
         async def read_slowly(*key):
             document = await read(*key)
             await asyncio.sleep(0)
             return document
 
-        monkeypatch.setattr(house.documents, "document", read_slowly)
+        monkeypatch.setattr(platform.documents, "document", read_slowly)
         updates = [records.update("acme", "count", lambda value: (value or 0) + 1, 1) for _ in range(10)]
         assert set(await asyncio.gather(*updates)) == {None, *range(1, 10)}
         assert await records.update("acme", "count", lambda value: None, 1) == 10

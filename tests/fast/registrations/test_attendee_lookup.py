@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import House, a_house, person, strong_key
-from tests.support.registrations.erasure import erase, readable
+from tests.support.platform import Platform, person, running_platform, strong_key
+from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.rules_versions import TICKETING
 from veltrix.ops.audit import audit
 
@@ -22,17 +22,17 @@ HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 
 
 @pytest.fixture(params=[TICKETING - 1, TICKETING])
-async def house(request: pytest.FixtureRequest) -> AsyncIterator[House]:
+async def platform(request: pytest.FixtureRequest) -> AsyncIterator[Platform]:
     """Yield a platform for each of the two layouts of guest data."""
-    async with a_house(rules_version=request.param) as opened:
+    async with running_platform(rules_version=request.param) as opened:
         await opened.adopted()
         yield opened
 
 
 @pytest.fixture
-async def newest() -> AsyncIterator[House]:
+async def newest_platform() -> AsyncIterator[Platform]:
     """Yield a platform on which guests have separate payloads."""
-    async with a_house() as opened:
+    async with running_platform() as opened:
         await opened.adopted()
         yield opened
 
@@ -43,51 +43,51 @@ def party(*guests: dict[str, str], name: str = "Ada") -> dict[str, Any]:
     return person(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *seats]}
 
 
-async def an_event(house: House) -> str:
+async def open_diet_event(platform: Platform) -> str:
     """Open an event that asks each attendee about their diet."""
     diet = {"key": "diet", "label": "Diet", "kind": "text", "scope": "seat"}
-    return await house.open_event(pools=[{"key": "main", "capacity": 100}], form={"questions": [diet]})
+    return await platform.open_event(pools=[{"key": "main", "capacity": 100}], form={"questions": [diet]})
 
 
-async def found(house: House, event: str, email: str) -> list[dict[str, Any]]:
-    response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"email": email})
+async def search_by_email(platform: Platform, event: str, email: str) -> list[dict[str, Any]]:
+    response = await platform.organizer.get(f"/v1/events/{event}/registrations", params={"email": email})
     assert response.status_code == 200, response.text
     items: list[dict[str, Any]] = response.json()["items"]
     return items
 
 
-async def report(house: House, email: str) -> dict[str, Any]:
-    response = await house.organizer.get("/v1/people/export", params={"email": email})
+async def export_person(platform: Platform, email: str) -> dict[str, Any]:
+    response = await platform.organizer.get("/v1/people/export", params={"email": email})
     assert response.status_code == 200, response.text
     export: dict[str, Any] = response.json()
     return export
 
 
-async def test_search_by_address_returns_the_matching_tickets(house: House):
+async def test_search_by_address_returns_the_matching_tickets(platform: Platform):
     """The search ignores case. The contact matches the tickets that name no attendee."""
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA, HUGO))).json()["registration"]
-    await house.register(event, party(name="Eve"))
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
+    await platform.register(event, party(name="Eve"))
     numbers = [seat["number"] for seat in created["seats"]]
     for email, seats in (
         ("GINA@Example.org", numbers[1:2]),
         ("hugo@example.org", numbers[2:]),
         ("ada@example.org", numbers[:1]),
     ):
-        [row] = await found(house, event, email)
+        [row] = await search_by_email(platform, event, email)
         assert (row["id"], row["matching_seats"]) == (created["id"], seats)
-    assert await found(house, event, "nobody@example.org") == []
+    assert await search_by_email(platform, event, "nobody@example.org") == []
 
 
-async def test_search_is_paginated_in_arrival_order(house: House):
-    event = await an_event(house)
+async def test_search_is_paginated_in_arrival_order(platform: Platform):
+    event = await open_diet_event(platform)
     created_ids = [
-        (await house.register(event, party(GINA, name=name))).json()["registration"]["id"]
+        (await platform.register(event, party(GINA, name=name))).json()["registration"]["id"]
         for name in ("Ada", "Eve", "Ida")
     ]
     listed_ids, query = [], {"email": GINA["email"], "limit": "2"}
     while True:
-        response = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
+        response = await platform.organizer.get(f"/v1/events/{event}/registrations", params=query)
         listed_ids += [row["id"] for row in response.json()["items"]]
         if response.json()["next_cursor"] is None:
             break
@@ -95,10 +95,10 @@ async def test_search_is_paginated_in_arrival_order(house: House):
     assert listed_ids == created_ids
 
 
-async def test_guests_export_has_no_data_of_others(house: House):
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA, HUGO))).json()["registration"]
-    export = await report(house, GINA["email"])
+async def test_guests_export_has_no_data_of_others(platform: Platform):
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
+    export = await export_person(platform, GINA["email"])
     [event_data] = export["events"]
     [seat] = event_data["seats"]
     assert (seat["number"], seat["ticket"]) == (created["seats"][1]["number"], created["seats"][1]["ticket"])
@@ -107,150 +107,154 @@ async def test_guests_export_has_no_data_of_others(house: House):
     assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)
 
 
-async def test_a_guest_is_erased_and_nobody_else(house: House):
+async def test_a_guest_is_erased_and_nobody_else(platform: Platform):
     """The erasure must cover every request that named the guest, including retried, conflicting and
     refused ones.
     """
-    event = await an_event(house)
+    event = await open_diet_event(platform)
     key = strong_key()
-    created = (await house.register(event, party(GINA, HUGO), idempotency_key=key)).json()["registration"]
+    created = (await platform.register(event, party(GINA, HUGO), idempotency_key=key)).json()["registration"]
     path = f"/v1/registrations/{created['id']}"
-    assert (await house.register(event, party(GINA, HUGO), idempotency_key=key)).status_code == 201
-    assert (await house.register(event, party(GINA), idempotency_key=key)).status_code == 422
-    refused = await house.register(event, party(GINA) | {"seats": party(GINA)["seats"] * 6})
+    assert (await platform.register(event, party(GINA, HUGO), idempotency_key=key)).status_code == 201
+    assert (await platform.register(event, party(GINA), idempotency_key=key)).status_code == 422
+    refused = await platform.register(event, party(GINA) | {"seats": party(GINA)["seats"] * 6})
     assert refused.status_code == 422
-    changed = await house.organizer.patch(path, json={"metadata": {"table": "7"}})
+    changed = await platform.organizer.patch(path, json={"metadata": {"table": "7"}})
     assert changed.status_code == 200, changed.text
-    other = (await house.register(event, party(HUGO, name="Eve"))).json()["registration"]["id"]
-    assert "gina@" in await readable(house, event)
+    other = (await platform.register(event, party(HUGO, name="Eve"))).json()["registration"]["id"]
+    assert "gina@" in await decryptable_data(platform, event)
 
-    await erase(house, event, GINA["email"])
-    remaining = await readable(house, event)
+    await erase(platform, event, GINA["email"])
+    remaining = await decryptable_data(platform, event)
     assert "Gina" not in remaining and "gina@" not in remaining
-    view = (await house.organizer.get(path)).json()
+    view = (await platform.organizer.get(path)).json()
     assert (view["contact"]["name"], view["metadata"]) == ("Ada", {"table": "7"})
     seats = view["registration"]["seats"]
     assert [seat["attendee"] for seat in seats] == [None, None, HUGO]
     assert [seat["answers"] for seat in seats] == [{"diet": "Ada"}, {}, {"diet": "Hugo Guest"}]
-    assert (await house.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Eve"
-    assert await found(house, event, GINA["email"]) == []
-    assert (await report(house, GINA["email"]))["events"][0]["seats"] == []
-    assert len(await found(house, event, HUGO["email"])) == 2
-    await erase(house, event, "ada@example.org")  # re-encrypted data still belongs to the contact
-    assert "Ada" not in await readable(house, event)
-    await house.pause()
-    assert (await audit(house.log, house.ledger, lambda *_: None)).passed
+    assert (await platform.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Eve"
+    assert await search_by_email(platform, event, GINA["email"]) == []
+    assert (await export_person(platform, GINA["email"]))["events"][0]["seats"] == []
+    assert len(await search_by_email(platform, event, HUGO["email"])) == 2
+    await erase(platform, event, "ada@example.org")  # re-encrypted data still belongs to the contact
+    assert "Ada" not in await decryptable_data(platform, event)
+    await platform.pause()
+    assert (await audit(platform.log, platform.ledger, lambda *_: None)).passed
 
 
-async def test_a_guest_of_a_cancelled_registration_is_erased(house: House):
-    event = await an_event(house)
-    registration_id = (await house.register(event, party(GINA))).json()["registration"]["id"]
-    await house.organizer.post(f"/v1/registrations/{registration_id}/cancel")
-    await house.organizer.post(f"/v1/events/{event}/cancel")
-    await erase(house, event, GINA["email"])
-    assert "gina@" not in await readable(house, event)
-    view = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()
+async def test_a_guest_of_a_cancelled_registration_is_erased(platform: Platform):
+    event = await open_diet_event(platform)
+    registration_id = (await platform.register(event, party(GINA))).json()["registration"]["id"]
+    await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel")
+    await platform.organizer.post(f"/v1/events/{event}/cancel")
+    await erase(platform, event, GINA["email"])
+    assert "gina@" not in await decryptable_data(platform, event)
+    view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()
     assert view["contact"]["name"] == "Ada"
 
 
-async def test_guest_is_erased_after_their_ticket_was_transferred(house: House):
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA))).json()["registration"]
+async def test_guest_is_erased_after_their_ticket_was_transferred(platform: Platform):
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA))).json()["registration"]
     path = f"/v1/registrations/{created['id']}"
     seat = created["seats"][1]["number"]
     contact = {"name": "Hugo", "email": HUGO["email"]}
     assert (
-        await house.organizer.post(f"{path}/transfer", json={"contact": contact, "seat": seat})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": contact, "seat": seat})
     ).is_success
-    await erase(house, event, GINA["email"])
-    assert "gina@" not in await readable(house, event)
-    [received] = await found(house, event, HUGO["email"])
+    await erase(platform, event, GINA["email"])
+    assert "gina@" not in await decryptable_data(platform, event)
+    [received] = await search_by_email(platform, event, HUGO["email"])
     assert len(received["matching_seats"]) == 1
-    assert (await house.organizer.post(f"{path}/transfer", json={"contact": contact})).is_success
-    await erase(house, event, HUGO["email"])
-    assert "Ada" in await readable(house, event)
+    assert (await platform.organizer.post(f"{path}/transfer", json={"contact": contact})).is_success
+    await erase(platform, event, HUGO["email"])
+    assert "Ada" in await decryptable_data(platform, event)
 
 
 @pytest.mark.parametrize("changes", [1, 4])
-async def test_concurrent_change_does_not_restore_an_erased_guest(house: House, changes: int):
-    event = await an_event(house)
-    registration_id = (await house.register(event, party(GINA))).json()["registration"]["id"]
+async def test_concurrent_change_does_not_restore_an_erased_guest(platform: Platform, changes: int):
+    event = await open_diet_event(platform)
+    registration_id = (await platform.register(event, party(GINA))).json()["registration"]["id"]
     path = f"/v1/registrations/{registration_id}"
-    erasing = asyncio.create_task(erase(house, event, GINA["email"]))
+    erasing = asyncio.create_task(erase(platform, event, GINA["email"]))
     responses = await asyncio.gather(
-        *(house.organizer.patch(path, json={"metadata": {f"n{n}": "1"}}) for n in range(changes))
+        *(platform.organizer.patch(path, json={"metadata": {f"n{n}": "1"}}) for n in range(changes))
     )
     await erasing
     accepted = [n for n, response in enumerate(responses) if response.status_code == 200]
     assert {response.status_code for response in responses} <= {200, 409}
-    view = (await house.organizer.get(path)).json()
+    view = (await platform.organizer.get(path)).json()
     assert view["contact"]["name"] == "Ada"
     assert view["metadata"] == {f"n{n}": "1" for n in accepted}
     remaining = ["gina@"]
 
     async def wait_until_erased() -> None:
         while "gina@" in remaining[0]:
-            remaining[0] = await readable(house, event)
+            remaining[0] = await decryptable_data(platform, event)
             await asyncio.sleep(0)
 
     await asyncio.wait_for(wait_until_erased(), 30)
 
 
-async def test_person_is_erased_both_as_contact_and_as_guest(house: House):
-    event = await an_event(house)
-    own = (await house.register(event, party(HUGO, name="Gina"))).json()["registration"]["id"]
-    other = (await house.register(event, party(GINA))).json()["registration"]["id"]
-    assert {row["id"] for row in await found(house, event, GINA["email"])} == {own, other}
-    await erase(house, event, GINA["email"])
-    assert (await house.organizer.get(f"/v1/registrations/{own}")).json()["erased"] is True
-    assert (await house.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Ada"
-    assert "gina" not in (await readable(house, event)).lower()
+async def test_person_is_erased_both_as_contact_and_as_guest(platform: Platform):
+    event = await open_diet_event(platform)
+    own = (await platform.register(event, party(HUGO, name="Gina"))).json()["registration"]["id"]
+    other = (await platform.register(event, party(GINA))).json()["registration"]["id"]
+    assert {row["id"] for row in await search_by_email(platform, event, GINA["email"])} == {own, other}
+    await erase(platform, event, GINA["email"])
+    assert (await platform.organizer.get(f"/v1/registrations/{own}")).json()["erased"] is True
+    assert (await platform.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Ada"
+    assert "gina" not in (await decryptable_data(platform, event)).lower()
 
 
-async def test_erasing_a_contact_keeps_guests_with_own_data(newest: House):
+async def test_erasing_a_contact_keeps_guests_with_own_data(newest_platform: Platform):
     """A guest without an address is part of the contact's payload and is erased with it."""
-    house = newest
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA, {"name": "Ida Guest"}))).json()["registration"]
-    await erase(house, event, "ada@example.org")
-    remaining = await readable(house, event)
+    platform = newest_platform
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA, {"name": "Ida Guest"}))).json()["registration"]
+    await erase(platform, event, "ada@example.org")
+    remaining = await decryptable_data(platform, event)
     assert "gina@" in remaining and "Ada" not in remaining and "Ida" not in remaining
-    view = (await house.organizer.get(f"/v1/registrations/{created['id']}")).json()
+    view = (await platform.organizer.get(f"/v1/registrations/{created['id']}")).json()
     assert view["erased"] is True
     assert [seat["attendee"] for seat in view["registration"]["seats"]] == [None, GINA, None]
 
 
-async def test_guests_own_change_is_exported_and_erased_only_with_the_guest(newest: House):
-    house = newest
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA))).json()["registration"]
-    link = house.signer.seat_link(created["id"], created["seats"][1]["number"], 1)
-    changed = await house.public.patch(
+async def test_guests_own_change_is_exported_and_erased_only_with_the_guest(newest_platform: Platform):
+    platform = newest_platform
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA))).json()["registration"]
+    link = platform.signer.seat_link(created["id"], created["seats"][1]["number"], 1)
+    changed = await platform.public.patch(
         f"/v1/registrations/{link}",
         json={"contact": {"name": "Georgina"}},
         headers={"idempotency-key": strong_key()},
     )
     assert changed.status_code == 200, changed.text
-    await erase(house, event, "ada@example.org")
-    assert "Georgina" in await readable(house, event)
-    [event_data] = (await report(house, GINA["email"]))["events"]
+    await erase(platform, event, "ada@example.org")
+    assert "Georgina" in await decryptable_data(platform, event)
+    [event_data] = (await export_person(platform, GINA["email"]))["events"]
     assert [ticket["name"] for ticket in event_data["seats"]] == ["Georgina"]
     assert [decision["request"] for decision in event_data["decisions"]] == ["change_answers"]
     assert [decision["data"]["name"] for decision in event_data["decisions"]] == ["Georgina"]
-    await erase(house, event, GINA["email"])
-    assert await readable(house, event) == ""
+    await erase(platform, event, GINA["email"])
+    assert await decryptable_data(platform, event) == ""
 
 
-async def test_transferred_ticket_is_in_the_new_holders_export_without_the_senders_data(newest: House):
-    house = newest
-    event = await an_event(house)
-    created = (await house.register(event, party(GINA))).json()["registration"]
+async def test_transferred_ticket_is_in_the_new_holders_export_without_the_senders_data(
+    newest_platform: Platform,
+):
+    platform = newest_platform
+    event = await open_diet_event(platform)
+    created = (await platform.register(event, party(GINA))).json()["registration"]
     body = {"contact": HUGO, "seat": created["seats"][0]["number"]}
-    assert (await house.organizer.post(f"/v1/registrations/{created['id']}/transfer", json=body)).is_success
-    export = await report(house, HUGO["email"])
+    assert (
+        await platform.organizer.post(f"/v1/registrations/{created['id']}/transfer", json=body)
+    ).is_success
+    export = await export_person(platform, HUGO["email"])
     [event_data] = export["events"]
     [registration] = event_data["registrations"]
     [decision] = event_data["decisions"]
     assert registration["id"] == decision["registration"] != created["id"]
     assert decision["data"]["email"] == HUGO["email"]
-    assert "Ada" not in str(export) and "Hugo" not in str(await report(house, "ada@example.org"))
+    assert "Ada" not in str(export) and "Hugo" not in str(await export_person(platform, "ada@example.org"))

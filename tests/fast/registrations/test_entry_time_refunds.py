@@ -4,26 +4,26 @@ price.
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.matrix.axes import FEATURES
 from tests.support.matrix.sales import BASE, LAST_DAY, Sale
+from tests.support.platform import person, running_platform
 
 
 @pytest.mark.parametrize(("rules", "entry_price_minor"), [(12, 3200), (13, 4800)])
 async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, entry_price_minor):
     """Only the ticket for all three days loses a third of its price. Rules 12 reduced both."""
     sale = BASE | FEATURES["entry time"] | Sale(mixed_party=True)
-    async with a_house(rules_version=rules) as house:
-        event = (await house.organizer.post("/v1/events", json=sale.event_body() | {"slug": "fair"})).json()[
-            "id"
-        ]
-        await house.organizer.post(f"/v1/events/{event}/open")
-        order = (await house.register(event, person(**sale.order) | {"seats": sale.party})).json()[
+    async with running_platform(rules_version=rules) as platform:
+        event = (
+            await platform.organizer.post("/v1/events", json=sale.event_body() | {"slug": "fair"})
+        ).json()["id"]
+        await platform.organizer.post(f"/v1/events/{event}/open")
+        order = (await platform.register(event, person(**sale.order) | {"seats": sale.party})).json()[
             "registration"
         ]
-        await house.organizer.post(f"/v1/events/{event}/days/{LAST_DAY}/cancel", json={"refund": True})
-        await house.organizer.patch(f"/v1/events/{event}", json={"title": "Shorter Fair"})
-        paid = await house.organizer.post(
+        await platform.organizer.post(f"/v1/events/{event}/days/{LAST_DAY}/cancel", json={"refund": True})
+        await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Shorter Fair"})
+        paid = await platform.organizer.post(
             f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 100}
         )
         seats = paid.json()["registration"]["seats"]

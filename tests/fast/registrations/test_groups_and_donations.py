@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import EVENT, a_house, person
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
-from tests.support.site.ticket_form import details, registrations, shown, total, words
+from tests.support.platform import EVENT, person, running_platform
+from tests.support.site.ticket_form import details, fetch_html, registrations, total, words
 from veltrix.domain.rules.billing import charged_to
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -29,8 +29,8 @@ GALA = {
 }
 
 
-async def order(house, event, *categories, name="Ada"):
-    response = await house.register(
+async def order(platform, event, *categories, name="Ada"):
+    response = await platform.register(
         event, person(name) | {"seats": [{"category": key} for key in categories]}
     )
     assert response.is_success, response.text
@@ -39,22 +39,22 @@ async def order(house, event, *categories, name="Ada"):
 
 async def test_groups_fill_the_room_and_donations_do_not():
     """Two tables sell out eight places, and people can still donate."""
-    async with a_house() as house:
-        event = await house.open_event(**GALA)
-        _, seats = await order(house, event, "table", "gift", "table")
+    async with running_platform() as platform:
+        event = await platform.open_event(**GALA)
+        _, seats = await order(platform, event, "table", "gift", "table")
         assert sum(seat["price"]["amount_minor"] for seat in seats) == 21_000
         assert len({seat["ticket"] for seat in seats if seat.get("ticket")}) == 8
-        assert (await house.register(event, person("Bob"))).json()["type"].endswith(":full")
-        assert 'name="n.gift"' in await shown(house, f"/e/{event}")
-        await order(house, event, "gift", name="Bob")
+        assert (await platform.register(event, person("Bob"))).json()["type"].endswith(":full")
+        assert 'name="n.gift"' in await fetch_html(platform, f"/e/{event}")
+        await order(platform, event, "gift", name="Bob")
 
 
 @pytest.mark.parametrize("index", [0, 3])
 async def test_a_group_ticket_is_cancelled_as_a_whole(index):
     """Otherwise a buyer could have the priced seat refunded and keep the group's other seats."""
-    async with a_house() as house:
-        path, seats = await order(house, await house.open_event(**GALA), "table", "std")
-        response = await house.public.post(f"{path}/cancel", json={"seat": seats[index]["number"]})
+    async with running_platform() as platform:
+        path, seats = await order(platform, await platform.open_event(**GALA), "table", "std")
+        response = await platform.public.post(f"{path}/cancel", json={"seat": seats[index]["number"]})
         assert [seat["status"] == "active" for seat in response.json()["registration"]["seats"]] == [
             False
         ] * 4 + [True]
@@ -64,19 +64,23 @@ async def test_a_group_ticket_is_cancelled_as_a_whole(index):
     ("old", "new"), [("table", "std"), ("std", "table"), ("gift", "std"), ("std", "gift")]
 )
 async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
-    async with a_house() as house:
-        path, seats = await order(house, await house.open_event(**GALA), old)
-        response = await house.public.post(f"{path}/move", json={"seat": seats[0]["number"], "category": new})
+    async with running_platform() as platform:
+        path, seats = await order(platform, await platform.open_event(**GALA), old)
+        response = await platform.public.post(
+            f"{path}/move", json={"seat": seats[0]["number"], "category": new}
+        )
         assert response.status_code == 422
 
 
 async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
     """The recipient would lose their ticket."""
-    async with a_house() as house:
-        path, seats = await order(house, await house.open_event(**GALA), "table", "std")
+    async with running_platform() as platform:
+        path, seats = await order(platform, await platform.open_event(**GALA), "table", "std")
         body = {"seat": seats[1]["number"], "contact": person("Bob")["contact"]}
-        assert (await house.public.post(f"{path}/transfer", json=body)).is_success
-        assert (await house.public.post(f"{path}/cancel", json={"seat": seats[0]["number"]})).is_client_error
+        assert (await platform.public.post(f"{path}/transfer", json=body)).is_success
+        assert (
+            await platform.public.post(f"{path}/cancel", json={"seat": seats[0]["number"]})
+        ).is_client_error
 
 
 @pytest.mark.parametrize(
@@ -84,32 +88,34 @@ async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
     [TABLE | {"admits": 11}, TABLE | {"addon_to": []}, TABLE | {"after": "std"}, GIFT | {"pools": ["main"]}],
 )
 async def test_impossible_sizes_are_refused(category):
-    async with a_house() as house:
-        response = await house.organizer.post("/v1/events", json=EVENT | {"categories": [SINGLE, category]})
+    async with running_platform() as platform:
+        response = await platform.organizer.post(
+            "/v1/events", json=EVENT | {"categories": [SINGLE, category]}
+        )
         assert response.status_code == 422
         assert "admits" in response.text
 
 
 async def test_a_published_ticket_type_keeps_its_size():
-    async with a_house() as house:
-        event = await house.open_event(**GALA)
+    async with running_platform() as platform:
+        event = await platform.open_event(**GALA)
         body = {"categories": [SINGLE, TABLE | {"admits": 2}, GIFT]}
         assert (
             "admits"
-            in (await house.organizer.patch(f"/v1/events/{event}", json=body)).json()["errors"][0]["field"]
+            in (await platform.organizer.patch(f"/v1/events/{event}", json=body)).json()["errors"][0]["field"]
         )
 
 
 async def test_older_rules_refuse_groups():
     """A server that is not updated yet would sell a table as one seat."""
-    async with a_house(rules_version=12) as house:
-        assert not (await house.organizer.post("/v1/events", json=EVENT | GALA)).is_success
+    async with running_platform(rules_version=12) as platform:
+        assert not (await platform.organizer.post("/v1/events", json=EVENT | GALA)).is_success
 
 
 async def test_tables_and_donations_created_in_the_console_can_be_bought():
     """The quantity counts tables, and a group gets a table of its own."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**GALA | {"categories": [SINGLE]}), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**GALA | {"categories": [SINGLE]}), await browser()
         for page, fields in (
             ("seating/rows", {"rows": "1-3", "seats": "4", "tables": "1"}),
             ("tickets?add=t", {"t1.title": "Table", "t1.price": "100", "t1.admits": "4", "t1.seats": "1"}),
@@ -117,15 +123,15 @@ async def test_tables_and_donations_created_in_the_console_can_be_bought():
         ):
             path = f"/console/events/{event}/{page}"
             await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
-        await order(house, event, "std", name="Bob")
-        page = await details(house, event, "n.table=1&n.gift=1")
+        await order(platform, event, "std", name="Bob")
+        page = await details(platform, event, "n.table=1&n.gift=1")
         assert total(page) == "€110.00"
-        response = await house.public.post(
+        response = await platform.public.post(
             f"/e/{event}", data=form_of(page) | person()["contact"], follow_redirects=True
         )
         assert all(f"Table 2, seat {number}" in words(response.text) for number in range(1, 5))
-        assert sorted(len(row["seats"]) for row in await registrations(house, event)) == [1, 5]
-        assert (await house.register(event, person("Cy", 1, "table"))).json()["type"].endswith(":full")
+        assert sorted(len(row["seats"]) for row in await registrations(platform, event)) == [1, 5]
+        assert (await platform.register(event, person("Cy", 1, "table"))).json()["type"].endswith(":full")
 
 
 def test_a_donor_is_thanked_and_not_invited():
@@ -147,17 +153,17 @@ def test_a_donor_is_thanked_and_not_invited():
 @pytest.mark.parametrize("euros", [0, 9])
 async def test_buyers_read_that_a_sale_is_final(euros):
     """A free event needs no terms."""
-    async with a_house() as house:
-        event = await house.open_event(returning=False, categories=[priced("std", euros)])
-        assert ("Tickets cannot be cancelled." in await details(house, event, "n.std=1")) == bool(euros)
+    async with running_platform() as platform:
+        event = await platform.open_event(returning=False, categories=[priced("std", euros)])
+        assert ("Tickets cannot be cancelled." in await details(platform, event, "n.std=1")) == bool(euros)
 
 
 async def test_an_invoice_lists_a_group_ticket_once():
     """The group's other seats must not appear as additional free tables."""
-    async with a_house() as house:
-        event = await house.open_event(**GALA)
-        response = await house.register(event, person("Ada", 2, "table"))
-        registration = await house.ledger.registration(response.json()["registration"]["id"])
-        view = await house.ledger.event(event)
+    async with running_platform() as platform:
+        event = await platform.open_event(**GALA)
+        response = await platform.register(event, person("Ada", 2, "table"))
+        registration = await platform.ledger.registration(response.json()["registration"]["id"])
+        view = await platform.ledger.event(event)
         lines = charged_to(registration.account.order, view.event, registration, "en").lines
         assert [(len(line.seats), line.price_minor) for line in lines] == [(2, 10_000)]

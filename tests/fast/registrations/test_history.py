@@ -3,41 +3,41 @@
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person
-from tests.support.registrations.history import mail
+from tests.support.platform import person, running_platform
+from tests.support.registrations.history import record_mail_notices
 from veltrix.ports.notification.notice_partitions import follow_up_partition
 from veltrix.ports.notification.notices import Notice, Planned
 
 
-async def history(house, registration):
+async def history(platform, registration):
     """Return the registration's history entries, oldest first."""
-    response = await house.organizer.get(f"/v1/registrations/{registration}/history")
+    response = await platform.organizer.get(f"/v1/registrations/{registration}/history")
     assert response.status_code == 200, response.text
     return response.json()["items"][::-1]
 
 
 async def test_history_lists_every_action_with_its_actor():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], payment={"at_door": True})
-        first = (await house.register(event, person("Bo"))).json()
-        created = (await house.register(event)).json()
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], payment={"at_door": True})
+        first = (await platform.register(event, person("Bo"))).json()
+        created = (await platform.register(event)).json()
         ada = created["registration"]["id"]
-        await house.public.post(f"/v1/registrations/{first['link']}/cancel")
+        await platform.public.post(f"/v1/registrations/{first['link']}/cancel")
         path = f"/v1/registrations/{ada}"
         for amount_minor in (3000, -500):
-            paid = await house.organizer.post(f"{path}/payments", json={"amount_minor": amount_minor})
+            paid = await platform.organizer.post(f"{path}/payments", json={"amount_minor": amount_minor})
             assert paid.status_code == 200, paid.text
-        await house.public.patch(
+        await platform.public.patch(
             f"/v1/registrations/{created['link']}", json={"contact": {"name": "Ada King"}}
         )
-        ticket = (await house.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+        ticket = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ][0]["ticket"]
         scan = {"ticket": ticket, "scan_id": "one"}
-        assert (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
-        await house.organizer.patch(f"{path}/note", json={"text": "Late", "tags": ["vip"]})
-        await mail(house)
-        entries = await history(house, ada)
+        assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
+        await platform.organizer.patch(f"{path}/note", json={"text": "Late", "tags": ["vip"]})
+        await record_mail_notices(platform)
+        entries = await history(platform, ada)
         assert sorted(
             (entry["kind"], entry["by"], entry.get("amount_minor"))
             for entry in entries
@@ -58,33 +58,33 @@ async def test_history_lists_every_action_with_its_actor():
         assert {entry["status"] for entry in mails} == {"pending"}
         expected_notices = {"waitlisted", "promoted", "payment_recorded", "refunded", "changed"}
         assert expected_notices == {entry["notice"] for entry in mails}
-        others = await history(house, first["registration"]["id"])
+        others = await history(platform, first["registration"]["id"])
         kinds = [entry["kind"] for entry in others if entry["kind"] != "mail"]
         assert kinds == ["registration.confirmed", "registration.cancelled"]
 
 
 async def test_history_is_kept_after_a_ticket_transfer():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event)).json()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event)).json()
         body = {"contact": {"name": "Bo", "email": "bo@example.org"}}
-        passed = await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
+        passed = await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
         assert passed.status_code == 200, passed.text
-        entries = await history(house, created["registration"]["id"])
+        entries = await history(platform, created["registration"]["id"])
         assert [entry["kind"] for entry in entries] == ["registration.confirmed", "registration.transferred"]
         assert (
-            await house.organizer.get(f"/v1/registrations/{passed.json()['registration']['id']}/history")
+            await platform.organizer.get(f"/v1/registrations/{passed.json()['registration']['id']}/history")
         ).status_code == 200
-        assert (await house.public.get(f"/v1/registrations/{created['link']}/history")).status_code == 401
+        assert (await platform.public.get(f"/v1/registrations/{created['link']}/history")).status_code == 401
 
 
 @pytest.mark.parametrize("paid", [True, False])
 async def test_payment_reminder_is_hidden_after_payment_or_event_cancellation(paid):
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
-    async with a_house() as house:
-        event = await house.open_event(payment={"transfer": transfer})
-        registration_id = (await house.register(event)).json()["registration"]["id"]
-        registration = await house.ledger.registration(registration_id)
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"transfer": transfer})
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
+        registration = await platform.ledger.registration(registration_id)
         planned = Notice(
             "ntc_1",
             "acme",
@@ -96,28 +96,30 @@ async def test_payment_reminder_is_hidden_after_payment_or_event_cancellation(pa
             registration.person,
             "smtp",
             "",
-            house.clock.now_ms() + 86_400_000,
+            platform.clock.now_ms() + 86_400_000,
         )
-        await house.notices.record(0, 0, 1, Planned([planned]))
-        assert [entry.get("notice") for entry in await history(house, registration_id)] == [
+        await platform.notices.record(0, 0, 1, Planned([planned]))
+        assert [entry.get("notice") for entry in await history(platform, registration_id)] == [
             None,
             "payment_due",
         ]
         if paid:
-            await house.organizer.post(
+            await platform.organizer.post(
                 f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 2500}
             )
         else:
-            await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert "payment_due" not in [entry.get("notice") for entry in await history(house, registration_id)]
+            await platform.organizer.post(f"/v1/events/{event}/cancel")
+        assert "payment_due" not in [
+            entry.get("notice") for entry in await history(platform, registration_id)
+        ]
 
 
 async def test_entries_with_equal_timestamps_are_in_decision_order():
-    async with a_house() as house:
+    async with running_platform() as platform:
         wall_clock.freeze()
-        created = (await house.register(await house.open_event())).json()
-        assert (await house.public.post(f"/v1/registrations/{created['link']}/cancel")).status_code == 200
-        await mail(house)
-        entries = await history(house, created["registration"]["id"])
+        created = (await platform.register(await platform.open_event())).json()
+        assert (await platform.public.post(f"/v1/registrations/{created['link']}/cancel")).status_code == 200
+        await record_mail_notices(platform)
+        entries = await history(platform, created["registration"]["id"])
         kinds = [entry["kind"] for entry in entries if entry["kind"] != "mail"]
         assert kinds == ["registration.confirmed", "registration.cancelled"]

@@ -8,9 +8,9 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console, mails
-from tests.support.house import a_house, person, strong_key
-from tests.support.restores import restored
+from tests.support.console.browsing import mails, running_console
+from tests.support.platform import person, running_platform, strong_key
+from tests.support.restores import simulate_restore
 from tests.support.site.links import link_in
 from veltrix.domain.credentials import short_event
 from veltrix.domain.identifiers import received_id
@@ -19,117 +19,119 @@ CY = {"contact": person("Cy")["contact"]}
 LOST_VERSIONS = range(2, 6)
 
 
-async def registered(house, seats=1):
-    event = await house.open_event()
-    return event, (await house.register(event, person("Ada", seats))).json()["registration"]["id"]
+async def create_registration(platform, seats=1):
+    event = await platform.open_event()
+    return event, (await platform.register(event, person("Ada", seats))).json()["registration"]["id"]
 
 
-async def status_of(house, link):
-    return (await house.public.get(f"/v1/registrations/{link}")).status_code
+async def status_of(platform, link):
+    return (await platform.public.get(f"/v1/registrations/{link}")).status_code
 
 
-async def scan(house, event, seat, holder):
-    body = {"scan_id": strong_key(), "ticket": house.signer.ticket(event, seat, holder)}
-    response = await house.organizer.post(f"/v1/events/{event}/check-ins", json=body)
+async def scan(platform, event, seat, holder):
+    body = {"scan_id": strong_key(), "ticket": platform.signer.ticket(event, seat, holder)}
+    response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=body)
     return "admitted" if response.is_success else response.json()["type"].rpartition("/")[2]
 
 
-async def transfer(house, registration_id, **overrides):
-    response = await house.organizer.post(
+async def transfer(platform, registration_id, **overrides):
+    response = await platform.organizer.post(
         f"/v1/registrations/{registration_id}/transfer", json=CY | overrides
     )
     assert response.is_success, response.text
-    return await house.ledger.registration(registration_id)
+    return await platform.ledger.registration(registration_id)
 
 
 @pytest.mark.parametrize("is_correction", [False, True])
 async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correction):
-    async with a_console() as (house, _, _):
-        event, ada = await registered(house)
-        await restored(house)
-        assert await status_of(house, house.signer.link(ada, 1)) == 200
+    async with running_console() as (platform, _, _):
+        event, ada = await create_registration(platform)
+        await simulate_restore(platform)
+        assert await status_of(platform, platform.signer.link(ada, 1)) == 200
         if is_correction:
             correction = {"contact": {"email": "ada@example.com"}}
-            assert (await house.organizer.patch(f"/v1/registrations/{ada}", json=correction)).is_success
+            assert (await platform.organizer.patch(f"/v1/registrations/{ada}", json=correction)).is_success
         else:
-            await transfer(house, ada)
-        after = await house.ledger.registration(ada)
+            await transfer(platform, ada)
+        after = await platform.ledger.registration(ada)
         (seat,) = after.seats
         for lost in LOST_VERSIONS:
-            assert await status_of(house, house.signer.link(ada, lost)) == 404
-            assert await status_of(house, house.signer.seat_link(ada, 1, lost)) == 404
-            assert (await scan(house, event, 1, lost)).endswith("ticket_replaced")
-        assert await status_of(house, house.signer.link(ada, 1)) == 410
-        assert await status_of(house, house.signer.seat_link(ada, 1, 1)) == 410
-        assert await status_of(house, house.signer.link(ada, after.holder)) == 200
+            assert await status_of(platform, platform.signer.link(ada, lost)) == 404
+            assert await status_of(platform, platform.signer.seat_link(ada, 1, lost)) == 404
+            assert (await scan(platform, event, 1, lost)).endswith("ticket_replaced")
+        assert await status_of(platform, platform.signer.link(ada, 1)) == 410
+        assert await status_of(platform, platform.signer.seat_link(ada, 1, 1)) == 410
+        assert await status_of(platform, platform.signer.link(ada, after.holder)) == 200
         assert after.is_passed_on is not is_correction
-        await restored(house)
-        code = house.signer.ticket(event, 1, seat.holder)
-        assert (await house.public.get(f"/t/{short_event(event)}/{code}")).status_code == 200
-        assert await scan(house, event, 1, seat.holder) == "admitted"
+        await simulate_restore(platform)
+        code = platform.signer.ticket(event, 1, seat.holder)
+        assert (await platform.public.get(f"/t/{short_event(event)}/{code}")).status_code == 200
+        assert await scan(platform, event, 1, seat.holder) == "admitted"
 
 
 async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
     """The new registration has the same id as the lost one, so only the holder version differs."""
-    async with a_house() as house:
-        _, ada = await registered(house, seats=2)
-        await restored(house)
-        path = f"/v1/registrations/{house.signer.link(ada, 1)}/offers"
-        offer = (await house.public.post(path, json={"seat": 2})).json()["offer"]
+    async with running_platform() as platform:
+        _, ada = await create_registration(platform, seats=2)
+        await simulate_restore(platform)
+        path = f"/v1/registrations/{platform.signer.link(ada, 1)}/offers"
+        offer = (await platform.public.post(path, json={"seat": 2})).json()["offer"]
         headers, links = {"idempotency-key": strong_key()}, set()
         for _ in range(2):
-            accepted = await house.public.post(f"/v1/offers/{offer}/accept", json=CY, headers=headers)
+            accepted = await platform.public.post(f"/v1/offers/{offer}/accept", json=CY, headers=headers)
             links.add(accepted.json()["link"])
-            await restored(house)
+            await simulate_restore(platform)
         (link,) = links
-        assert await status_of(house, link) == 200
-        assert await status_of(house, house.signer.link(received_id(ada, 2), 1)) == 404
-        assert not (await house.ledger.registration(received_id(ada, 2))).is_passed_on
+        assert await status_of(platform, link) == 200
+        assert await status_of(platform, platform.signer.link(received_id(ada, 2), 1)) == 404
+        assert not (await platform.ledger.registration(received_id(ada, 2))).is_passed_on
         for _ in range(2):  # the second request changes nothing
-            assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).status_code == 200
+            assert (
+                await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
+            ).status_code == 200
 
 
 async def test_confirming_an_email_change_returns_a_valid_link_each_time():
-    async with a_house() as house:
-        _, ada = await registered(house)
-        await restored(house)
-        path = f"/v1/registrations/{house.signer.link(ada, 1)}/address"
-        await house.public.post(path, json={"email": "ada@example.com"})
-        proof = link_in(mails(house)[0][1]).removeprefix("/a/")
+    async with running_platform() as platform:
+        _, ada = await create_registration(platform)
+        await simulate_restore(platform)
+        path = f"/v1/registrations/{platform.signer.link(ada, 1)}/address"
+        await platform.public.post(path, json={"email": "ada@example.com"})
+        proof = link_in(mails(platform)[0][1]).removeprefix("/a/")
         for _ in range(2):
-            confirmed = await house.public.post(f"/v1/addresses/{proof}/confirm")
-            assert await status_of(house, confirmed.json()["link"]) == 200
+            confirmed = await platform.public.post(f"/v1/addresses/{proof}/confirm")
+            assert await status_of(platform, confirmed.json()["link"]) == 200
 
 
 async def test_later_restore_of_the_same_backup_skips_more_holder_versions():
     """Transfers after the first restore are lost too."""
     holders = []
     for minutes in (1, 2):
-        async with a_house() as house:
-            _, ada = await registered(house)
-            await restored(house, after_ms=minutes * 60_000)
-            holders.append((await transfer(house, ada)).holder)
+        async with running_platform() as platform:
+            _, ada = await create_registration(platform)
+            await simulate_restore(platform, after_ms=minutes * 60_000)
+            holders.append((await transfer(platform, ada)).holder)
     assert holders[1] > holders[0] + max(LOST_VERSIONS)
 
 
 async def test_calendar_sequence_skips_ahead_after_a_restore():
     """Calendars ignore an entry whose SEQUENCE is lower than one that they have seen."""
-    async with a_house() as house:
-        _, ada = await registered(house)
-        await restored(house)
-        entry = (await house.public.get(f"/r/{house.signer.link(ada, 1)}/calendar.ics")).text
+    async with running_platform() as platform:
+        _, ada = await create_registration(platform)
+        await simulate_restore(platform)
+        entry = (await platform.public.get(f"/r/{platform.signer.link(ada, 1)}/calendar.ics")).text
         assert int(re.search(r"SEQUENCE:(\d+)", entry)[1]) > 10_000
 
 
 @pytest.mark.parametrize("missed_reads", [1, 2, 3, 4])
 async def test_a_registration_that_reappears_during_a_read_is_not_reported_as_deleted(missed_reads):
     """A failover has lost the commit, and the command is decided again."""
-    async with a_console() as (house, _, _):
-        _, ada = await registered(house)
-        read, misses = house.ledger.registration, [None] * missed_reads
+    async with running_console() as (platform, _, _):
+        _, ada = await create_registration(platform)
+        read, misses = platform.ledger.registration, [None] * missed_reads
 
         async def reappearing(*args, **kwargs):
             return misses.pop() if misses else await read(*args, **kwargs)
 
-        house.ledger.registration = reappearing
-        assert await status_of(house, house.signer.link(ada, 1)) in (200, 503)
+        platform.ledger.registration = reappearing
+        assert await status_of(platform, platform.signer.link(ada, 1)) in (200, 503)

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.house import a_house, lines, person
+from tests.support.platform import lines, person, running_platform
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.web.cursors import encode_cursor, parse_cursor
@@ -20,21 +20,21 @@ from veltrix.web.problems import Problem
 BIG = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
 
 
-async def filled(house, count=7, **changes):
+async def create_filled_event(platform, count=7, **changes):
     """Create an event with `count` registrations, and cancel the first."""
-    event = await house.open_event(**BIG | changes)
-    created = [(await house.register(event, person(f"P{number}"))).json() for number in range(count)]
-    await house.public.post(f"/v1/registrations/{created[0]['link']}/cancel")
+    event = await platform.open_event(**BIG | changes)
+    created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(count)]
+    await platform.public.post(f"/v1/registrations/{created[0]['link']}/cancel")
     return event, created
 
 
 async def test_pagination_returns_each_registration_once_in_arrival_order():
-    async with a_house() as house:
-        event, created = await filled(house)
+    async with running_platform() as platform:
+        event, created = await create_filled_event(platform)
         rows: list[Any] = []
         cursor: str | None = ""
         while cursor is not None:
-            page = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=3{cursor}")).json()
+            page = (await platform.organizer.get(f"/v1/events/{event}/registrations?limit=3{cursor}")).json()
             rows += page["items"]
             cursor = page["next_cursor"] and f"&cursor={page['next_cursor']}"
         assert [row["id"] for row in rows] == [body["registration"]["id"] for body in created]
@@ -44,16 +44,16 @@ async def test_pagination_returns_each_registration_once_in_arrival_order():
 
 
 async def test_list_filters_by_status_and_case_insensitive_email():
-    async with a_house() as house:
-        event, _ = await filled(house)
+    async with running_platform() as platform:
+        event, _ = await create_filled_event(platform)
         path = f"/v1/events/{event}/registrations"
-        waiting = (await house.organizer.get(f"{path}?status=waitlisted,cancelled")).json()["items"]
+        waiting = (await platform.organizer.get(f"{path}?status=waitlisted,cancelled")).json()["items"]
         assert [row["contact"]["name"] for row in waiting] == ["P0", "P6"]
-        (match,) = (await house.organizer.get(f"{path}?email=P3@EXAMPLE.org")).json()["items"]
+        (match,) = (await platform.organizer.get(f"{path}?email=P3@EXAMPLE.org")).json()["items"]
         assert match["contact"]["name"] == "P3"
-        assert (await house.organizer.get(f"{path}?email=nobody@example.org")).json()["items"] == []
-        await house.register(event, person("P3+news"))
-        (match,) = (await house.organizer.get(f"{path}?email=p3+news@example.org")).json()["items"]
+        assert (await platform.organizer.get(f"{path}?email=nobody@example.org")).json()["items"] == []
+        await platform.register(event, person("P3+news"))
+        (match,) = (await platform.organizer.get(f"{path}?email=p3+news@example.org")).json()["items"]
         assert match["contact"]["name"] == "P3+news"
 
 
@@ -74,31 +74,31 @@ async def test_list_filters_by_status_and_case_insensitive_email():
     ],
 )
 async def test_invalid_list_query_returns_400(query):
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.get(f"/v1/events/{event}/registrations?{query}")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.get(f"/v1/events/{event}/registrations?{query}")
         assert response.status_code == 400
         assert response.json()["type"].endswith(("invalid_query", "bad_cursor"))
 
 
 async def test_cursor_from_another_event_or_filter_returns_400():
-    async with a_house() as house:
-        event, _ = await filled(house)
-        other = await house.open_event()
+    async with running_platform() as platform:
+        event, _ = await create_filled_event(platform)
+        other = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
-        cursor = (await house.organizer.get(f"{path}?limit=2")).json()["next_cursor"]
+        cursor = (await platform.organizer.get(f"{path}?limit=2")).json()["next_cursor"]
         for wrong in (
             f"/v1/events/{other}/registrations?cursor={cursor}",
             f"{path}?status=held&cursor={cursor}",
             f"{path}?cursor={encode_cursor('registrations', f'{event}?&', 2**63)}",
         ):
-            assert (await house.organizer.get(wrong)).status_code == 400
+            assert (await platform.organizer.get(wrong)).status_code == 400
 
 
 async def test_ndjson_export_has_one_row_per_registration_in_arrival_order():
-    async with a_house() as house:
-        event, created = await filled(house)
-        response = await house.organizer.get(f"/v1/events/{event}/export")
+    async with running_platform() as platform:
+        event, created = await create_filled_event(platform)
+        response = await platform.organizer.get(f"/v1/events/{event}/export")
         assert response.headers["content-type"] == "application/x-ndjson"
         assert 'filename="party-' in response.headers["content-disposition"]
         rows = lines(response.text)
@@ -106,17 +106,17 @@ async def test_ndjson_export_has_one_row_per_registration_in_arrival_order():
         needed = {"id", "arrival", "status", "seats", "contact", "external_ref", "decided_at", "version"}
         assert all(needed <= set(row) for row in rows)
         assert set(rows[1]["seats"][0]) >= {"number", "category", "status"}
-        confirmed = await house.organizer.get(f"/v1/events/{event}/export?status=confirmed")
+        confirmed = await platform.organizer.get(f"/v1/events/{event}/export?status=confirmed")
         assert len(lines(confirmed.text)) == 5
 
 
 async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         body = person("Ada", 2)
         body["seats"] = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Byron"}}]
-        created = (await house.register(event, body)).json()
-        rows = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+        created = (await platform.register(event, body)).json()
+        rows = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
         assert [row["name"] for row in rows] == ["Ada", "Byron"]
         assert [row["ticket"] for row in rows] == [
             seat["ticket"] for seat in created["registration"]["seats"]
@@ -124,21 +124,21 @@ async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
 
 
 async def test_transferred_ticket_is_exported_under_its_new_holder_until_erasure():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event, person("Ada", 2))).json()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event, person("Ada", 2))).json()
         body = {"seat": created["registration"]["seats"][1]["number"], **person("Kid")}
         del body["seats"]
         assert (
-            await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
+            await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
         ).status_code == 200
 
         async def exported_names() -> list[tuple[str | None, bool]]:
-            rows = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+            rows = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
             return [(row["name"], row["erased"]) for row in rows]
 
         assert await exported_names() == [("Ada", False), ("Ada", False), ("Kid", False)]
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "kid@example.org"})
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "kid@example.org"})
         async with asyncio.timeout(30):
             while await exported_names() != [("Ada", False), ("Ada", False), (None, True)]:  # noqa: ASYNC110 - the keys go a moment later
                 await asyncio.sleep(0.01)
@@ -146,50 +146,50 @@ async def test_transferred_ticket_is_exported_under_its_new_holder_until_erasure
 
 async def test_csv_has_a_column_for_each_question():
     """CSV has named columns, also the form's; Excel gets its byte order mark."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {
             "questions": [{"key": "diet", "label": "Diet?"}, {"key": "ok", "label": "OK?", "kind": "boolean"}]
         }
-        event = await house.open_event(form=form)
-        await house.register(event, person("Ada", answers={"diet": 'a "b", c', "ok": True}))
+        event = await platform.open_event(form=form)
+        await platform.register(event, person("Ada", answers={"diet": 'a "b", c', "ok": True}))
         for by, columns in (("registration", "categories"), ("seat", "ticket")):
-            response = await house.organizer.get(f"/v1/events/{event}/export?by={by}&format=csv")
+            response = await platform.organizer.get(f"/v1/events/{event}/export?by={by}&format=csv")
             assert response.headers["content-type"].startswith("text/csv")
             (row,) = csv.DictReader(io.StringIO(response.text))
             assert row["name"] == "Ada"
             assert row["answers.diet"] == 'a "b", c'
             assert row["answers.ok"] == "true"
             assert row[columns]
-        excel = await house.organizer.get(f"/v1/events/{event}/export?format=excel")
+        excel = await platform.organizer.get(f"/v1/events/{event}/export?format=excel")
         assert excel.content.startswith(b"\xef\xbb\xbfid,")
 
 
 async def test_csv_has_a_column_for_each_requested_metadata_key():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.register(event, person("Ada", metadata={"table": "7", "guide": "Grace"}))
-        await house.register(event, person("Byron"))
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.register(event, person("Ada", metadata={"table": "7", "guide": "Grace"}))
+        await platform.register(event, person("Byron"))
         path = f"/v1/events/{event}/export?format=csv"
         for by in ("registration", "seat"):
-            response = await house.organizer.get(f"{path}&by={by}&metadata=table,colour,table")
+            response = await platform.organizer.get(f"{path}&by={by}&metadata=table,colour,table")
             rows = list(csv.DictReader(io.StringIO(response.text)))
             assert [row["metadata.table"] for row in rows] == ["7", ""]
             assert [name for name in rows[0] if name.startswith("metadata.")] == [
                 "metadata.table", "metadata.colour",
             ]  # fmt: skip
-        (seat, _) = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+        (seat, _) = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
         assert seat["metadata"] == {"table": "7", "guide": "Grace"}
-        many = await house.organizer.get(f"{path}&metadata={','.join(map(str, range(21)))}")
+        many = await platform.organizer.get(f"{path}&metadata={','.join(map(str, range(21)))}")
         assert many.status_code == 400
         assert "at most 20" in many.text
 
 
 async def test_csv_by_registration_omits_per_ticket_questions():
     """A column that is always empty would say that nobody answered."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         questions = [{"key": "diet", "label": "Diet?", "scope": "seat"}, {"key": "how", "label": "How?"}]
-        path = f"/v1/events/{await house.open_event(form={'questions': questions})}/export?format=csv&by="
-        columns = [(await house.organizer.get(path + by)).text.strip() for by in ("registration", "seat")]
+        path = f"/v1/events/{await platform.open_event(form={'questions': questions})}/export?format=csv&by="
+        columns = [(await platform.organizer.get(path + by)).text.strip() for by in ("registration", "seat")]
         assert [column.partition(",answers.")[2] for column in columns] == [
             "how,note,tags,total_minor,paid_minor,due_minor,currency,reference",
             "diet,answers.how,note,tags",
@@ -197,13 +197,13 @@ async def test_csv_by_registration_omits_per_ticket_questions():
 
 
 async def test_csv_escapes_names_that_look_like_formulas():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         for number, name in enumerate(("=cmd()", "+1", "-1", "@x")):
             body = person(f"P{number}")
             body["contact"]["name"] = name
-            await house.register(event, body)
-        response = await house.organizer.get(f"/v1/events/{event}/export?format=csv")
+            await platform.register(event, body)
+        response = await platform.organizer.get(f"/v1/events/{event}/export?format=csv")
         names = [row["name"] for row in csv.DictReader(io.StringIO(response.text))]
         assert names == ["'=cmd()", "'+1", "'-1", "'@x"]
 
@@ -221,9 +221,9 @@ def test_csv_line_round_trips_any_values_without_formulas(values):
 
 @pytest.mark.parametrize("query", ["by=person", "format=xml", "status=x", "limit=1"])
 async def test_invalid_export_query_returns_400(query):
-    async with a_house() as house:
-        event = await house.open_event()
-        assert (await house.organizer.get(f"/v1/events/{event}/export?{query}")).status_code == 400
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        assert (await platform.organizer.get(f"/v1/events/{event}/export?{query}")).status_code == 400
 
 
 @given(st.text(max_size=300))

@@ -4,15 +4,15 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.selections import select_registration_ids
 
 
-async def found(house, event, text, **query):
+async def search_names(platform, event, text, **query):
     """Return the contact names of the search results."""
-    response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text, **query})
+    response = await platform.organizer.get(f"/v1/events/{event}/registrations", params={"q": text, **query})
     assert response.status_code == 200, response.text
     body = response.json()
     assert body["complete"]
@@ -22,9 +22,9 @@ async def found(house, event, text, **query):
 
 async def test_search_matches_names_emails_answers_codes_and_references():
     """All words of the query must match, in any order."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {"questions": [{"key": "firm", "label": "Company"}]}
-        event = await house.open_event(
+        event = await platform.open_event(
             form=form, pools=[{"key": "main", "capacity": 9}], payment={"at_door": True}
         )
         created = {}
@@ -35,13 +35,13 @@ async def test_search_matches_names_emails_answers_codes_and_references():
                     "email": f"{name[:3].strip().lower()}x@example.org".replace("ë", "e"),
                 }
             }
-            created[name] = (await house.register(event, body)).json()["registration"]
+            created[name] = (await platform.register(event, body)).json()["registration"]
         guest = person("Bo") | {
             "seats": [
                 {"category": "std", "attendee": {"name": "Grace Hopper", "email": "grace@navy.example"}}
             ]
         }
-        await house.register(event, guest)
+        await platform.register(event, guest)
         zoe, ada = "Zoë Müller", "Ada Lovelace"
         cases = {
             **{key: [zoe] for key in ("müller", "MULLER", "mueller", "zoe", "ler zo", "löwen", "loewen")},
@@ -64,31 +64,31 @@ async def test_search_matches_names_emails_answers_codes_and_references():
             "": ["Bo", ada, zoe],
         }
         for text, names in cases.items():
-            assert await found(house, event, text) == names, text
+            assert await search_names(platform, event, text) == names, text
 
 
 async def test_search_reflects_registrations_cancellations_and_erasures():
-    async with a_house() as house:
-        event = await house.open_event()
-        assert await found(house, event, "ada") == []
-        link = (await house.register(event)).json()["link"]
-        assert await found(house, event, "ada") == ["Ada"]
-        await house.public.post(f"/v1/registrations/{link}/cancel")
-        assert await found(house, event, "ada", status="confirmed") == []
-        assert await found(house, event, "ada", status="cancelled") == ["Ada"]
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        assert await found(house, event, "ada") == []
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        assert await search_names(platform, event, "ada") == []
+        link = (await platform.register(event)).json()["link"]
+        assert await search_names(platform, event, "ada") == ["Ada"]
+        await platform.public.post(f"/v1/registrations/{link}/cancel")
+        assert await search_names(platform, event, "ada", status="confirmed") == []
+        assert await search_names(platform, event, "ada", status="cancelled") == ["Ada"]
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        assert await search_names(platform, event, "ada") == []
 
 
 async def test_search_results_are_paginated():
-    async with a_house() as house:
-        event = await house.open_event(waitlist={"size": 50})
+    async with running_platform() as platform:
+        event = await platform.open_event(waitlist={"size": 50})
         for number in range(5):
-            await house.register(event, person(f"Ada{number}"))
+            await platform.register(event, person(f"Ada{number}"))
         path, names, cursor = f"/v1/events/{event}/registrations", [], ""
         while cursor is not None:
             query = {"q": "ada", "limit": 2} | ({"cursor": cursor} if cursor else {})
-            body = (await house.organizer.get(path, params=query)).json()
+            body = (await platform.organizer.get(path, params=query)).json()
             assert body["total"] == 5
             names += [item["contact"]["name"] for item in body["items"]]
             cursor = body["next_cursor"]
@@ -97,15 +97,15 @@ async def test_search_results_are_paginated():
 
 @pytest.mark.parametrize("text", ["x" * 201])
 async def test_overlong_search_text_returns_400(text):
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})
         assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "query:q")
 
 
 async def test_incremental_totals_match_a_rebuilt_index():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": 3}],
             categories=[
                 {"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}
@@ -114,15 +114,17 @@ async def test_incremental_totals_match_a_rebuilt_index():
             payment={"at_door": True},
         )
         path = f"/v1/events/{event}/summary"
-        assert (await house.organizer.get(path)).json()["tickets"][0]["taken"] == 0
-        created = [(await house.register(event, person(f"P{number}"))).json() for number in range(5)]
+        assert (await platform.organizer.get(path)).json()["tickets"][0]["taken"] == 0
+        created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(5)]
         keys = [item["registration"]["id"] for item in created]
-        await house.organizer.post(f"/v1/registrations/{keys[0]}/payments", json={"amount_minor": 1000})
-        await house.organizer.post(f"/v1/registrations/{keys[1]}/payments", json={"amount_minor": 1500})
-        await house.organizer.post(f"/v1/registrations/{keys[2]}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{keys[0]}/payments", json={"amount_minor": 1000})
+        await platform.organizer.post(f"/v1/registrations/{keys[1]}/payments", json={"amount_minor": 1500})
+        await platform.organizer.post(f"/v1/registrations/{keys[2]}/cancel")
         ticket = created[0]["registration"]["seats"][0]["ticket"]
-        await house.organizer.post(f"/v1/events/{event}/check-ins", json={"ticket": ticket, "scan_id": "one"})
-        totals = (await house.organizer.get(path)).json()
+        await platform.organizer.post(
+            f"/v1/events/{event}/check-ins", json={"ticket": ticket, "scan_id": "one"}
+        )
+        totals = (await platform.organizer.get(path)).json()
         assert totals["registrations"] == {"confirmed": 3, "waitlisted": 1, "cancelled": 1}
         counted = {"taken": 3, "waiting": 1, "checked_in": 1, "registrations": 4}
         assert totals["tickets"] == [{"category": "std"} | counted]
@@ -142,7 +144,7 @@ async def test_incremental_totals_match_a_rebuilt_index():
             "fee_minor": 0,
         }
         assert sum(item["registrations"] for item in totals["hours"]) == 5
-        rebuilt_index = PeopleIndex(house.ledger, house.vault)
+        rebuilt_index = PeopleIndex(platform.ledger, platform.vault)
         fresh = await rebuilt_index.totals(event)
         assert fresh.counted["registrations"] == totals["registrations"]
         owed = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
@@ -151,8 +153,8 @@ async def test_incremental_totals_match_a_rebuilt_index():
 
 
 async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": 9}],
             categories=[
                 {"key": "std", "title": "Standard"},
@@ -172,7 +174,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         )
         with_dinner = [{"category": "std", "addons": ["dinner"]}]
         created = [
-            (await house.register(event, body)).json()["registration"]
+            (await platform.register(event, body)).json()["registration"]
             for body in (
                 person("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1)
                 | {"seats": with_dinner},
@@ -181,10 +183,10 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
             )
         ]
         scan = {"ticket": created[1]["seats"][0]["ticket"], "scan_id": "one"}
-        assert (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
+        assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
-        entry = (await house.service.base.event_cache.find(event)).event
-        index = PeopleIndex(house.ledger, house.vault)
+        entry = (await platform.service.base.event_cache.find(event)).event
+        index = PeopleIndex(platform.ledger, platform.vault)
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),
             ({"addon": "dinner", "category": "std", "answer": "days:sat"}, ["Ada"]),
@@ -197,9 +199,9 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
             ({"metadata": "crm:"}, ["Ada", "Cy"]),
             ({}, ["Ada", "Bo", "Cy"]),
         ):
-            body = (await house.organizer.get(path, params=query)).json()
+            body = (await platform.organizer.get(path, params=query)).json()
             assert sorted(item["contact"]["name"] for item in body["items"]) == names, query
-            chosen = await select_registration_ids(index, house.signer, entry, query)
+            chosen = await select_registration_ids(index, platform.signer, entry, query)
             ids = [item["id"] for item in created if item["id"] in chosen]
             assert list(chosen) == ids and len(ids) == len(names), query
 
@@ -215,9 +217,9 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
     ],
 )
 async def test_invalid_filter_returns_400(query):
-    async with a_house() as house:
-        event = await house.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        response = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
+    async with running_platform() as platform:
+        event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
+        response = await platform.organizer.get(f"/v1/events/{event}/registrations", params=query)
         assert (response.status_code, response.json()["errors"][0]["field"]) == (
             400,
             f"query:{next(iter(query))}",
@@ -225,39 +227,39 @@ async def test_invalid_filter_returns_400(query):
 
 
 async def test_duplicates_filter_matches_until_one_registration_is_cancelled():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Bo", "Ada"):
-            registration_id = (await house.register(event, person(name))).json()["registration"]["id"]
-        assert await found(house, event, "", twice="true") == ["Ada", "Ada"]
-        assert (await house.organizer.get(f"/v1/events/{event}/summary")).json()["registered_twice"] == 2
-        await house.organizer.post(f"/v1/registrations/{registration_id}/cancel")
-        assert await found(house, event, "", twice="true") == []
+            registration_id = (await platform.register(event, person(name))).json()["registration"]["id"]
+        assert await search_names(platform, event, "", twice="true") == ["Ada", "Ada"]
+        assert (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["registered_twice"] == 2
+        await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel")
+        assert await search_names(platform, event, "", twice="true") == []
 
 
 async def test_id_filter_combines_with_search_and_rejects_invalid_ids():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        ids = [(await house.register(event, person(name))).json()["registration"]["id"]
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
+        ids = [(await platform.register(event, person(name))).json()["registration"]["id"]
                for name in ("Ada", "Bo", "Cleo")]  # fmt: skip
         chosen = ",".join(ids[:2])
-        assert await found(house, event, "", registrations=chosen) == ["Bo", "Ada"]
-        assert await found(house, event, "ada", registrations=chosen) == ["Ada"]
+        assert await search_names(platform, event, "", registrations=chosen) == ["Bo", "Ada"]
+        assert await search_names(platform, event, "ada", registrations=chosen) == ["Ada"]
         for wrong in ("reg_1", ",".join(f"reg_{number:032x}" for number in range(201))):
             path = f"/v1/events/{event}/registrations"
-            assert (await house.organizer.get(path, params={"registrations": wrong})).status_code == 400
+            assert (await platform.organizer.get(path, params={"registrations": wrong})).status_code == 400
 
 
 async def test_bounce_filter_matches_active_registrations_with_failed_mail():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         ids = {}
         for seq, (name, status, channel) in enumerate((
             ("Ada", NoticeStatus.REFUSED, "smtp"), ("Bo", NoticeStatus.ACCEPTED, "smtp"),
             ("Cleo", NoticeStatus.DEAD, "webhook"), ("Dan", NoticeStatus.DEAD, "smtp"),
         ), 1):  # fmt: skip
-            ids[name] = (await house.register(event, person(name))).json()["registration"]["id"]
-            registration = await house.ledger.registration(ids[name])
+            ids[name] = (await platform.register(event, person(name))).json()["registration"]["id"]
+            registration = await platform.ledger.registration(ids[name])
             notice = Notice(
                 f"ntc_{seq}",
                 "acme",
@@ -271,21 +273,23 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
                 "",
                 0,
             )
-            await house.notices.record(0, seq - 1, seq, Planned([notice]))
-            (claimed,) = await house.notices.claim(await house.notices.now_ms(), 1, 1000)
-            await house.notices.finish([Result(notice.id, claimed.fence, status, "", 0, outcome="refused")])
-        assert await found(house, event, "", mail="returned") == ["Dan", "Ada"]
-        assert await found(house, event, "", mail="returned", registrations=ids["Bo"]) == []
-        await house.organizer.post(f"/v1/registrations/{ids['Dan']}/cancel")
-        assert await found(house, event, "", mail="returned") == ["Ada"]
-        summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+            await platform.notices.record(0, seq - 1, seq, Planned([notice]))
+            (claimed,) = await platform.notices.claim(await platform.notices.now_ms(), 1, 1000)
+            await platform.notices.finish(
+                [Result(notice.id, claimed.fence, status, "", 0, outcome="refused")]
+            )
+        assert await search_names(platform, event, "", mail="returned") == ["Dan", "Ada"]
+        assert await search_names(platform, event, "", mail="returned", registrations=ids["Bo"]) == []
+        await platform.organizer.post(f"/v1/registrations/{ids['Dan']}/cancel")
+        assert await search_names(platform, event, "", mail="returned") == ["Ada"]
+        summary = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
         assert summary["returned_mails"] == 1
 
 
 async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed():
     """An index that is evicted while it loads still answers the request that waits for it."""
-    async with a_house() as house:
-        events = [await house.open_event() for _ in range(3)]
-        index = PeopleIndex(house.ledger, house.vault, events_max=1)
+    async with running_platform() as platform:
+        events = [await platform.open_event() for _ in range(3)]
+        index = PeopleIndex(platform.ledger, platform.vault, events_max=1)
         guest_lists = await asyncio.gather(*map(index.guest_list, events))
         assert [guests.complete for guests in guest_lists] == [True] * 3

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house, person
+from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT, person, running_platform
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, faulty_fields
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import details, registrations
@@ -17,22 +17,22 @@ BORN, ALLERGIES, WHICH, _, CAKES = QUESTIONS
 
 async def test_the_checkout_asks_for_the_name_of_the_first_child():
     """An empty name would register the child under the parent's."""
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
         for ticket, is_child in ("child", True), ("helper", False):
-            page = await details(house, event, f"n.{ticket}=1")
+            page = await details(platform, event, f"n.{ticket}=1")
             (field,) = re.findall(r'<input[^>]*name="s0.attendee"[^>]*>', page)
             assert ("required" in field) == ("Leave it empty" not in page) == is_child
 
 
 async def test_required_yes_no_accepts_false_but_required_checkbox_does_not():
-    async with a_house() as house:
+    async with running_platform() as platform:
         for kind, status in ("yes_no", 201), ("boolean", 422):
-            event = await house.open_event(
+            event = await platform.open_event(
                 form={"questions": [{"key": "q", "label": "Q", "kind": kind, "required": True}]}
             )
-            assert (await house.register(event, person(answers={"q": False}))).status_code == status
-            assert faulty_fields(await house.register(event)) == ["/answers/q"]
+            assert (await platform.register(event, person(answers={"q": False}))).status_code == status
+            assert faulty_fields(await platform.register(event)) == ["/answers/q"]
 
 
 async def test_limits_and_conditions_are_checked():
@@ -44,33 +44,33 @@ async def test_limits_and_conditions_are_checked():
         ({"allergies": True}, ["which"]), ({"allergies": True, "which": "Nuts"}, []),
         ({"which": "Nuts"}, ["which"]),
     ]  # fmt: skip
-    async with a_house() as house:
-        event = await house.open_event(**CAMP | {"form": {"version": 2, "questions": QUESTIONS}})
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP | {"form": {"version": 2, "questions": QUESTIONS}})
         for answers, wrong in cases:
-            response = await house.register(event, family(child(**answers)))
+            response = await platform.register(event, family(child(**answers)))
             assert faulty_fields(response) == [f"/seats/0/answers/{key}" for key in wrong], answers
         for cakes, is_valid in (0, True), ("2,5", True), (2.6, False), ("-1", False):
             body = person(category="helper", answers={"cakes": cakes}, form_version=1)
-            assert (await house.register(event, body)).is_success is is_valid
+            assert (await platform.register(event, body)).is_success is is_valid
 
 
 async def test_change_page_requires_or_clears_a_conditional_answer():
     typed = {"name": "Ada", "email": "ada@example.org", "s0.q.born": "2021-01-01", "s0.q.allergies": "false"}
-    async with a_house() as house:
-        event = await house.open_event(**CAMP)
-        page = (await house.public.get(f"/e/{event}?step=details&n.child=1")).text
+    async with running_platform() as platform:
+        event = await platform.open_event(**CAMP)
+        page = (await platform.public.get(f"/e/{event}?step=details&n.child=1")).text
         assert 'Sign &lt;this&gt;: <a href="https://example.org/form.pdf"' in page and "8 to 14" in page
-        assert "allergies" not in await details(house, event, "n.helper=1")
-        ordered = await house.public.post(
+        assert "allergies" not in await details(platform, event, "n.helper=1")
+        ordered = await platform.public.post(
             f"/e/{event}", data=Outline(page).values | typed | {"s0.q.which": "None"}
         )
         path = ordered.headers["location"].partition("?")[0] + "/change"
 
         async def change(**answers):
-            values = Outline((await house.public.get(path)).text).values
+            values = Outline((await platform.public.get(path)).text).values
             values |= {f"s0.q.{key}": text for key, text in answers.items()}
-            response = await house.public.post(path, data=values)
-            stored = (await registrations(house, event))[0]["seats"][0]["answers"]
+            response = await platform.public.post(path, data=values)
+            stored = (await registrations(platform, event))[0]["seats"][0]["answers"]
             return response.status_code, stored["allergies"], stored.get("which")
 
         assert await change(born="2021-02-02") == (303, False, None)
@@ -93,8 +93,8 @@ async def test_change_page_requires_or_clears_a_conditional_answer():
 )
 async def test_a_contradictory_form_is_refused(questions, field):
     """The error names the option."""
-    async with a_house() as house:
-        response = await house.organizer.post(
+    async with running_platform() as platform:
+        response = await platform.organizer.post(
             "/v1/events", json=EVENT | CAMP | {"form": {"questions": questions}}
         )
         assert faulty_fields(response) == [f"/form/questions/{field}"]
@@ -103,8 +103,8 @@ async def test_a_contradictory_form_is_refused(questions, field):
 @pytest.mark.parametrize("question", [ALLERGIES, BORN])
 async def test_new_kinds_and_options_need_the_new_rules(question):
     """Release 0.8.0 could not read the kind, and would drop the option."""
-    async with a_house(rules_version=11) as house:
-        response = await house.organizer.post(
+    async with running_platform(rules_version=11) as platform:
+        response = await platform.organizer.post(
             "/v1/events", json=EVENT | CAMP | {"form": {"questions": [question]}}
         )
         assert response.json()["type"].endswith("upgrade_in_progress")
@@ -112,12 +112,12 @@ async def test_new_kinds_and_options_need_the_new_rules(question):
 
 async def test_the_console_keeps_and_clears_options():
     """Other questions are unchanged, and a question that another depends on cannot be removed."""
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(**CAMP), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**CAMP), await sign_in()
         base = f"/console/events/{event}/settings"
 
         async def questions():
-            return (await house.organizer.get(f"/v1/events/{event}")).json()["form"]["questions"]
+            return (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]["questions"]
 
         born, *others = await questions()
         await member.open(f"{base}/question?row=born")
@@ -148,19 +148,19 @@ async def test_the_console_keeps_and_clears_options():
 )
 async def test_the_checkout_reads_answers_in_its_language(language, kind, typed, stored):
     """The answer survives a correction of the name on an English page, and can be exported and summed."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {"questions": [{"key": "a", "label": "A", "kind": kind}]}
-        event = await house.open_event(form=form, languages=["en", "de", "ar"])
+        event = await platform.open_event(form=form, languages=["en", "de", "ar"])
         path = f"/e/{event}?lang={language}"
-        values = Outline((await house.public.get(f"{path}&step=details")).text).values
+        values = Outline((await platform.public.get(f"{path}&step=details")).text).values
         values |= {"name": "Ada", "email": "ada@example.org", "q.a": typed}
-        ordered = await house.public.post(path, data=values)
+        ordered = await platform.public.post(path, data=values)
         path = ordered.headers["location"].partition("?")[0] + "/change?lang=en"
-        values = Outline((await house.public.get(path)).text).values
-        assert (await house.public.post(path, data=values | {"name": "Ada King"})).status_code == 303
-        assert (await registrations(house, event))[0]["answers"] == {"a": stored}
-        export = await house.organizer.get(f"/v1/events/{event}/export?format=readable")
+        values = Outline((await platform.public.get(path)).text).values
+        assert (await platform.public.post(path, data=values | {"name": "Ada King"})).status_code == 303
+        assert (await registrations(platform, event))[0]["answers"] == {"a": stored}
+        export = await platform.organizer.get(f"/v1/events/{event}/export?format=readable")
         assert export.status_code == 200, export.text
         if kind == "number":
-            (counted,) = (await house.organizer.get(f"/v1/events/{event}/report")).json()["questions"]
+            (counted,) = (await platform.organizer.get(f"/v1/events/{event}/report")).json()["questions"]
             assert counted["sum"] == float(stored.replace(",", "."))

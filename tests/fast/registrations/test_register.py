@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house, person, quick, strong_key
+from tests.support.platform import person, quick, running_platform, strong_key
 
 
 async def test_registration_with_free_capacity_returns_201_with_tickets_and_link():
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.register(event, person("Ada", 2))
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.register(event, person("Ada", 2))
         body = response.json()
         assert response.status_code == 201
         assert body["registration"]["status"] == "confirmed"
@@ -22,9 +22,9 @@ async def test_registration_with_free_capacity_returns_201_with_tickets_and_link
 
 
 async def test_full_event_waitlists_until_the_waitlist_is_full():
-    async with a_house() as house:
-        event = await house.open_event()
-        responses = [await house.register(event, person(f"P{n}")) for n in range(6)]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        responses = [await platform.register(event, person(f"P{n}")) for n in range(6)]
         statuses = [response.json().get("registration", {}).get("status") for response in responses]
         assert statuses == ["confirmed"] * 3 + ["waitlisted"] * 2 + [None]
         assert [response.json()["registration"]["waitlist_ahead"] for response in responses[3:5]] == [0, 1]
@@ -36,12 +36,12 @@ async def test_full_event_waitlists_until_the_waitlist_is_full():
 
 
 async def test_same_idempotency_key_and_body_replay_the_response():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         key = strong_key()
-        first = await house.register(event, idempotency_key=key)
-        replay = await house.register(event, idempotency_key=f'"{key}"')
-        prefixed = await house.register(event, idempotency_key=key, x_idempotency_key=key)
+        first = await platform.register(event, idempotency_key=key)
+        replay = await platform.register(event, idempotency_key=f'"{key}"')
+        prefixed = await platform.register(event, idempotency_key=key, x_idempotency_key=key)
         assert first.json() == replay.json() == prefixed.json()
         assert "idempotent-replayed" not in first.headers
         assert replay.headers["idempotent-replayed"] == "true"
@@ -49,66 +49,66 @@ async def test_same_idempotency_key_and_body_replay_the_response():
 
 
 async def test_refusal_is_replayed_for_the_same_idempotency_key():
-    async with a_house() as house:
-        event = await house.open_event(waitlist=None)
-        await house.register(event, person("A", 3))
+    async with running_platform() as platform:
+        event = await platform.open_event(waitlist=None)
+        await platform.register(event, person("A", 3))
         key = strong_key()
-        first = await house.register(event, idempotency_key=key)
-        replay = await house.register(event, idempotency_key=key)
+        first = await platform.register(event, idempotency_key=key)
+        replay = await platform.register(event, idempotency_key=key)
         assert first.json() == replay.json()
         assert replay.json()["refusal"] == "full"
         assert replay.headers["idempotent-replayed"] == "true"
 
 
 async def test_idempotency_key_reused_with_another_body_returns_422():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         key = strong_key()
-        await house.register(event, person("Ada"), idempotency_key=key)
-        other = await house.register(event, person("Eve"), idempotency_key=key)
+        await platform.register(event, person("Ada"), idempotency_key=key)
+        other = await platform.register(event, person("Eve"), idempotency_key=key)
         assert other.status_code == 422
         assert other.json()["type"] == "urn:veltrix:problem:key_reused"
 
 
 async def test_server_generates_a_missing_idempotency_key():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
-        first = await house.public.post(path, json=person())
+        first = await platform.public.post(path, json=person())
         key = first.json()["idempotency_key"]
-        replay = await house.register(event, idempotency_key=key)
+        replay = await platform.register(event, idempotency_key=key)
         assert replay.json()["registration"] == first.json()["registration"]
 
 
 async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.pause()
-        first = await house.register(event, prefer="respond-async")
-        second = await house.register(event, person("Eve"), prefer="respond-async")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        first = await platform.register(event, prefer="respond-async")
+        second = await platform.register(event, person("Eve"), prefer="respond-async")
         assert first.status_code == second.status_code == 202
         assert first.headers["preference-applied"] == "respond-async"
         assert [first.json()["place_in_line"], second.json()["place_in_line"]] == [0, 1]
         location = second.headers["location"]
         assert location == second.json()["location"]
-        early = await house.public.get(location, headers={"prefer": "wait=0"})
+        early = await platform.public.get(location, headers={"prefer": "wait=0"})
         assert early.status_code == 202
         assert early.headers["retry-after"] == "1"
-        await house.decide()
-        late = await house.public.get(location)
+        await platform.decide()
+        late = await platform.public.get(location)
         assert late.status_code == 200
         assert late.json()["registration"]["status"] == "confirmed"
 
 
 async def test_wait_timeout_returns_202_and_keeps_the_command_queued():
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.pause()
-        house.service.reconfigure(quick(wait_default_s=0.01))
-        response = await house.register(event)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        platform.service.reconfigure(quick(wait_default_s=0.01))
+        response = await platform.register(event)
         assert response.status_code == 202
-        await house.decide()
-        decision = await house.public.get(response.headers["location"], headers={"prefer": "wait=5"})
+        await platform.decide()
+        decision = await platform.public.get(response.headers["location"], headers={"prefer": "wait=5"})
         assert decision.status_code == 200
 
 
@@ -131,9 +131,9 @@ async def test_wait_timeout_returns_202_and_keeps_the_command_queued():
     ],
 )
 async def test_invalid_body_returns_422_with_field_fault_and_remedy(change, field):
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.register(event, person() | change)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.register(event, person() | change)
         assert response.status_code == 422
         assert response.json()["type"] == "urn:veltrix:problem:invalid_body"
         faults = response.json()["errors"]
@@ -142,26 +142,26 @@ async def test_invalid_body_returns_422_with_field_fault_and_remedy(change, fiel
 
 
 async def test_opened_event_is_public_with_etag_and_capacity():
-    async with a_house() as house:
-        incomplete = await house.organizer.post("/v1/events", json={"slug": "x"})
+    async with running_platform() as platform:
+        incomplete = await platform.organizer.post("/v1/events", json={"slug": "x"})
         assert incomplete.status_code == 422
-        event = await house.open_event()
-        read = await house.public.get(f"/v1/events/{event}")
+        event = await platform.open_event()
+        read = await platform.public.get(f"/v1/events/{event}")
         assert read.status_code == 200
         assert read.json()["status"] == "open"
         assert read.headers["etag"] == f'"{read.json()["version"]}"'
-        seats = await house.public.get(f"/v1/events/{event}/seats")
+        seats = await platform.public.get(f"/v1/events/{event}/seats")
         assert seats.json()["pools"] == [{"key": "main", "capacity": 3, "taken": 0, "free": 3}]
 
 
 async def test_stopped_service_fails_readiness_and_refuses_requests():
-    async with a_house() as house:
-        assert (await house.public.get("/livez")).status_code == 200
-        assert (await house.public.get("/readyz")).json()["status"] == "ready"
-        await house.service.stop()
-        stopped = await house.public.get("/readyz")
+    async with running_platform() as platform:
+        assert (await platform.public.get("/livez")).status_code == 200
+        assert (await platform.public.get("/readyz")).json()["status"] == "ready"
+        await platform.service.stop()
+        stopped = await platform.public.get("/readyz")
         assert stopped.status_code == 503
-        refused = await house.register("evt_" + "0" * 32)
+        refused = await platform.register("evt_" + "0" * 32)
         assert refused.status_code == 503
         assert refused.headers["connection"] == "close"
         assert refused.headers["retry-after"]

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person, quick, strong_key
+from tests.support.platform import person, quick, running_platform, strong_key
 from veltrix.domain.identifiers import raw_of
 
 HOLDS = {"holds": {"ttl_s": 600}}
@@ -22,18 +22,18 @@ FORM = {
 }
 
 
-async def registered(house, event, **body):
+async def create_registration(platform, event, **body):
     """Register Ada with two tickets and return the response body."""
-    response = await house.register(event, person("Ada", 2) | body)
+    response = await platform.register(event, person("Ada", 2) | body)
     assert response.status_code == 201, response.text
     return response.json()
 
 
 async def test_reading_by_link_returns_personal_data_and_appends_no_command():
-    async with a_house() as house:
-        event = await house.open_event(form=FORM)
-        created = await registered(
-            house,
+    async with running_platform() as platform:
+        event = await platform.open_event(form=FORM)
+        created = await create_registration(
+            platform,
             event,
             seats=[
                 {"category": "std", "answers": {"diet": "nuts"}},
@@ -46,8 +46,8 @@ async def test_reading_by_link_returns_personal_data_and_appends_no_command():
                 {"key": "mail", "version": "2"},
             ],
         )
-        before = await house.log.bounds(0)
-        read = await house.public.get(f"/v1/registrations/{created['link']}")
+        before = await platform.log.bounds(0)
+        read = await platform.public.get(f"/v1/registrations/{created['link']}")
         view = read.json()
         assert read.status_code == 200
         assert read.headers["etag"] == '"1"'
@@ -64,126 +64,128 @@ async def test_reading_by_link_returns_personal_data_and_appends_no_command():
         assert [seat["ticket"] for seat in seats] == [
             seat["ticket"] for seat in created["registration"]["seats"]
         ]
-        head = await house.public.head(f"/v1/registrations/{created['link']}")
+        head = await platform.public.head(f"/v1/registrations/{created['link']}")
         assert (head.status_code, head.content) == (200, b"")
-        assert await house.log.bounds(0) == before
+        assert await platform.log.bounds(0) == before
 
 
 async def test_access_by_id_needs_the_organizers_key_and_omits_link_and_ticket_codes():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['registration']['id']}"
-        view = (await house.organizer.get(path)).json()
+        view = (await platform.organizer.get(path)).json()
         assert view["contact"]["name"] == "Ada"
         assert "link" not in view
         assert "ticket" not in view["registration"]["seats"][0]
-        other = house.client(await house.new_key("write", organizer="other"))
+        other = platform.client(await platform.new_key("write", organizer="other"))
         assert (await other.get(path)).status_code == 404
         assert (await other.post(f"{path}/cancel")).status_code == 404
-        assert (await house.public.get(path)).status_code == 401
-        door = house.client(await house.new_key("check-in"))
+        assert (await platform.public.get(path)).status_code == 401
+        door = platform.client(await platform.new_key("check-in"))
         assert (await door.get(path)).status_code == 403
-        reader = house.client(await house.new_key("read"))
+        reader = platform.client(await platform.new_key("read"))
         assert (await reader.post(f"{path}/cancel")).status_code == 403
 
 
 async def test_waitlisted_registration_reports_its_position():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 2}])
-        await registered(house, event)
-        first = await house.register(event, person("Eve"))
-        second = await house.register(event, person("Eva"))
-        read = await house.public.get(f"/v1/registrations/{second.json()['link']}")
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 2}])
+        await create_registration(platform, event)
+        first = await platform.register(event, person("Eve"))
+        second = await platform.register(event, person("Eva"))
+        read = await platform.public.get(f"/v1/registrations/{second.json()['link']}")
         assert read.json()["registration"]["waitlist_ahead"] == 1
         assert first.json()["registration"]["waitlist_ahead"] == 0
 
 
 async def test_erasure_hides_personal_data_but_keeps_the_registration():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = await registered(house, event)
-        erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ADA@example.org"})
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = await create_registration(platform, event)
+        erased = await platform.organizer.post(
+            f"/v1/events/{event}/erasures", json={"email": "ADA@example.org"}
+        )
         assert erased.json()["erased"] is True
-        await house.pause()  # the processor destroys the keys before it stops
-        view = (await house.public.get(f"/v1/registrations/{created['link']}")).json()
+        await platform.pause()  # the processor destroys the keys before it stops
+        view = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()
         assert (view["contact"], view["erased"], view["answers"]) == (None, True, {})
         assert view["registration"]["status"] == "confirmed"
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (row["contact"], row["erased"]) == (None, True)
-        page = await house.public.get(f"/r/{created['link']}")
+        page = await platform.public.get(f"/r/{created['link']}")
         assert "erased" in page.text
 
 
 async def test_holds_are_confirmed_extended_and_released():
     """A registrant confirms a hold; an organizer confirms with a reference, extends, and releases."""
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}], **HOLDS)
-        first = await registered(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}], **HOLDS)
+        first = await create_registration(platform, event)
         assert first["registration"]["status"] == "held"
         assert "ticket" not in first["registration"]["seats"][0]
-        confirmed = await house.public.post(f"/v1/registrations/{first['link']}/confirm")
+        confirmed = await platform.public.post(f"/v1/registrations/{first['link']}/confirm")
         assert confirmed.json()["registration"]["status"] == "confirmed"
         assert confirmed.json()["registration"]["seats"][0]["ticket"].startswith("T1")
-        again = await house.public.post(f"/v1/registrations/{first['link']}/confirm")
+        again = await platform.public.post(f"/v1/registrations/{first['link']}/confirm")
         assert (again.status_code, again.json()["registration"]["version"]) == (200, 2)
 
-        second = (await registered(house, event))["registration"]
+        second = (await create_registration(platform, event))["registration"]
         path = f"/v1/registrations/{second['id']}"
-        extended = await house.organizer.post(f"{path}/extend", json={"ttl_s": 9_000})
+        extended = await platform.organizer.post(f"{path}/extend", json={"ttl_s": 9_000})
         assert extended.json()["registration"]["hold_deadline"] > second["hold_deadline"]
-        paid = await house.organizer.post(f"{path}/confirm", json={"external_ref": "invoice 1"})
+        paid = await platform.organizer.post(f"{path}/confirm", json={"external_ref": "invoice 1"})
         assert paid.json()["registration"]["external_ref"] == "invoice 1"
 
-        third = await registered(house, event)
-        released = await house.public.post(f"/v1/registrations/{third['link']}/release")
+        third = await create_registration(platform, event)
+        released = await platform.public.post(f"/v1/registrations/{third['link']}/release")
         assert released.json()["registration"]["status"] == "cancelled"
 
 
 async def test_link_cannot_extend_a_hold_or_set_an_external_reference():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event(**HOLDS))
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event(**HOLDS))
         path = f"/v1/registrations/{created['link']}"
-        assert (await house.public.post(f"{path}/extend", json={"ttl_s": 900})).status_code == 403
+        assert (await platform.public.post(f"{path}/extend", json={"ttl_s": 900})).status_code == 403
         reference = {"external_ref": "paid"}
-        assert (await house.public.post(f"{path}/confirm", json=reference)).status_code == 403
+        assert (await platform.public.post(f"{path}/confirm", json=reference)).status_code == 403
         # A request by link has only the link's permissions, even with an API key.
-        assert (await house.organizer.post(f"{path}/extend", json={"ttl_s": 900})).status_code == 403
+        assert (await platform.organizer.post(f"{path}/extend", json={"ttl_s": 900})).status_code == 403
 
 
 async def test_single_tickets_can_be_cancelled_or_changed_to_another_type():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
         numbers = [seat["number"] for seat in created["registration"]["seats"]]
-        partly_cancelled = await house.public.post(f"{path}/cancel", json={"seat": numbers[0]})
+        partly_cancelled = await platform.public.post(f"{path}/cancel", json={"seat": numbers[0]})
         assert [seat["status"] for seat in partly_cancelled.json()["registration"]["seats"]] == [
             "cancelled",
             "active",
         ]
-        moved = await house.public.post(f"{path}/move", json={"seat": numbers[1], "category": "vip"})
+        moved = await platform.public.post(f"{path}/move", json={"seat": numbers[1], "category": "vip"})
         assert moved.json()["registration"]["seats"][1]["price"]["amount_minor"] == 9900
-        cancelled = await house.public.post(f"{path}/cancel")
+        cancelled = await platform.public.post(f"{path}/cancel")
         assert cancelled.json()["registration"]["status"] == "cancelled"
-        again = await house.public.post(f"{path}/cancel")
+        again = await platform.public.post(f"{path}/cancel")
         assert again.status_code == 200
 
 
 async def test_transfer_revokes_the_old_link_and_hides_the_new_holder():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = await registered(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = await create_registration(platform, event)
         path = f"/v1/registrations/{created['link']}"
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}, "metadata": {"k": "v"}}
-        transferred = await house.public.post(f"{path}/transfer", json=body)
+        transferred = await platform.public.post(f"{path}/transfer", json=body)
         assert transferred.status_code == 200
         assert "ticket" not in transferred.json()["registration"]["seats"][0]
         for method, url in (("GET", path), ("POST", f"{path}/cancel"), ("GET", f"/r/{created['link']}")):
-            response = await house.public.request(method, url)
+            response = await platform.public.request(method, url)
             assert response.status_code == 410
             assert "Mary" not in response.text
             assert "mary@" not in response.text
-        new_link = house.signer.link(created["registration"]["id"], 2)
-        view = (await house.public.get(f"/v1/registrations/{new_link}")).json()
+        new_link = platform.signer.link(created["registration"]["id"], 2)
+        view = (await platform.public.get(f"/v1/registrations/{new_link}")).json()
         assert view["contact"]["name"] == "Mary"
         assert view["metadata"] == {"k": "v"}
         old, new = created["registration"]["seats"][0]["ticket"], view["registration"]["seats"][0]["ticket"]
@@ -191,53 +193,55 @@ async def test_transfer_revokes_the_old_link_and_hides_the_new_holder():
 
 
 async def test_retried_transfer_is_replayed_although_its_link_is_revoked():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         path, key = f"/v1/registrations/{created['link']}/transfer", {"idempotency-key": strong_key()}
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}}
-        first = await house.public.post(path, json=body, headers=key)
-        again = await house.public.post(path, json=body, headers=key)
+        first = await platform.public.post(path, json=body, headers=key)
+        again = await platform.public.post(path, json=body, headers=key)
         assert (again.status_code, again.json()) == (200, first.json())
         assert again.headers["idempotent-replayed"] == "true"
-        other = await house.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        other = await platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
         assert (other.status_code, other.json()["refusal"]) == (410, "link_replaced")
 
 
 async def test_transferring_one_ticket_creates_a_separate_registration():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = await registered(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = await create_registration(platform, event)
         number = created["registration"]["seats"][1]["number"]
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}, "seat": number}
-        await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
-        seats = (await house.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+        await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
+        seats = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ]
         assert ["ticket" in seat for seat in seats] == [True, False]
         assert (seats[1]["status"], seats[1]["passed_on"]) == ("cancelled", True)
         assert "Mary" not in json.dumps(seats)
-        both = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        both = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [item["contact"]["name"] for item in both] == ["Ada", "Mary"]
-        page = await house.public.get(f"/r/{created['link']}")
+        page = await platform.public.get(f"/r/{created['link']}")
         assert page.text.count('class="qr"') == 1
 
 
 async def test_forged_links_are_rejected():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         link = created["link"]
         forged = link[:-1] + ("a" if link[-1] != "a" else "b")
-        shifted = house.signer.link(created["registration"]["id"], 9)
+        shifted = platform.signer.link(created["registration"]["id"], 9)
         for text in (forged, shifted, link[:-1], link + "a", "r1", "reg_x", "x", "%00", link + "%0a"):
-            response = await house.public.get(f"/v1/registrations/{text}")
+            response = await platform.public.get(f"/v1/registrations/{text}")
             assert response.status_code in (401, 404), text
-        assert (await house.public.get(f"/v1/registrations/{link.upper()}")).status_code == 200
+        assert (await platform.public.get(f"/v1/registrations/{link.upper()}")).status_code == 200
 
 
 async def test_patch_changes_only_the_given_fields():
-    async with a_house() as house:
-        event = await house.open_event(form=FORM)
-        created = await registered(house, event, answers={"how": "a"}, metadata={"a": "1", "b": "2"})
+    async with running_platform() as platform:
+        event = await platform.open_event(form=FORM)
+        created = await create_registration(
+            platform, event, answers={"how": "a"}, metadata={"a": "1", "b": "2"}
+        )
         path = f"/v1/registrations/{created['link']}"
         number = created["registration"]["seats"][1]["number"]
         change = {
@@ -248,9 +252,9 @@ async def test_patch_changes_only_the_given_fields():
             "consents": [{"key": "terms", "version": "2"}],
         }
         key = strong_key()
-        changed = await house.public.patch(path, json=change, headers={"idempotency-key": key})
+        changed = await platform.public.patch(path, json=change, headers={"idempotency-key": key})
         assert changed.status_code == 200, changed.text
-        view = (await house.public.get(path)).json()
+        view = (await platform.public.get(path)).json()
         assert view["contact"]["name"] == "Ada King"
         assert view["contact"]["email"] == "ada@example.org"
         assert view["answers"] == {"how": "b", "news": False}
@@ -258,31 +262,31 @@ async def test_patch_changes_only_the_given_fields():
         assert view["registration"]["seats"][1]["attendee"]["name"] == "Byron"
         assert view["registration"]["seats"][1]["answers"] == {"diet": "none"}
         assert view["consents"][0]["version"] == "2"
-        again = await house.public.patch(path, json=change, headers={"idempotency-key": key})
+        again = await platform.public.patch(path, json=change, headers={"idempotency-key": key})
         assert again.headers["idempotent-replayed"] == "true"
         undone = {"seats": [{"number": number, "attendee": None, "answers": {"diet": None}}]}
-        await house.public.patch(path, json=undone)
-        seats = (await house.public.get(path)).json()["registration"]["seats"]
+        await platform.public.patch(path, json=undone)
+        seats = (await platform.public.get(path)).json()["registration"]["seats"]
         assert (seats[1]["attendee"], seats[1]["answers"]) == (None, {})
 
 
 async def test_newer_form_version_applies_only_when_answers_change():
     shoe = {"key": "shoe", "label": "Size?", "required": True}
-    async with a_house() as house:
-        event = await house.open_event(form=FORM)
-        created = await registered(house, event, answers={"how": "a"})
+    async with running_platform() as platform:
+        event = await platform.open_event(form=FORM)
+        created = await create_registration(platform, event, answers={"how": "a"})
         path = f"/v1/registrations/{created['link']}"
         form = {"version": 3, "min_version": 3, "questions": [shoe]}
-        await house.organizer.patch(f"/v1/events/{event}", json={"form": form})
-        corrected = await house.public.patch(path, json={"contact": {"name": "Ada King"}})
+        await platform.organizer.patch(f"/v1/events/{event}", json={"form": form})
+        corrected = await platform.public.patch(path, json={"contact": {"name": "Ada King"}})
         assert corrected.status_code == 200, corrected.text
-        view = (await house.public.get(path)).json()
+        view = (await platform.public.get(path)).json()
         assert (view["contact"]["name"], view["answers"], view["form_version"]) == (
             "Ada King", {"how": "a"}, 2,
         )  # fmt: skip
-        answered = await house.public.patch(path, json={"answers": {"shoe": "39"}})
+        answered = await platform.public.patch(path, json={"answers": {"shoe": "39"}})
         assert answered.status_code == 200, answered.text
-        view = (await house.public.get(path)).json()
+        view = (await platform.public.get(path)).json()
         assert (view["answers"], view["form_version"]) == ({"shoe": "39"}, 3)
 
 
@@ -304,70 +308,72 @@ async def test_newer_form_version_applies_only_when_answers_change():
     ],
 )
 async def test_invalid_patch_returns_422_naming_the_field(change, field):
-    async with a_house() as house:
-        created = await registered(
-            house, await house.open_event(form=FORM), answers={"how": "a"}, metadata={"a": "1"}
+    async with running_platform() as platform:
+        created = await create_registration(
+            platform, await platform.open_event(form=FORM), answers={"how": "a"}, metadata={"a": "1"}
         )
-        response = await house.public.patch(f"/v1/registrations/{created['link']}", json=change)
+        response = await platform.public.patch(f"/v1/registrations/{created['link']}", json=change)
         assert response.status_code == 422
         assert [error["field"] for error in response.json()["errors"]] == [field]
 
 
 async def test_stale_if_match_returns_412_unless_the_request_is_a_replay():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
         headers = {"if-match": '"1"', "idempotency-key": strong_key()}
-        first = await house.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
+        first = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
         assert (first.status_code, first.headers["etag"]) == (200, '"2"')
-        again = await house.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
+        again = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
         assert (again.status_code, again.headers["etag"]) == (200, '"2"')
-        late = await house.public.post(f"{path}/cancel", headers={"if-match": '"1"'})
+        late = await platform.public.post(f"{path}/cancel", headers={"if-match": '"1"'})
         assert late.status_code == 412
-        fine = await house.public.post(f"{path}/cancel", headers={"if-match": '"2", "7"'})
+        fine = await platform.public.post(f"{path}/cancel", headers={"if-match": '"2", "7"'})
         assert fine.status_code == 200
 
 
 async def test_idempotency_key_reused_for_another_registration_is_refused():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        first, second = await registered(house, event), await registered(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
+        first, second = await create_registration(platform, event), await create_registration(platform, event)
         key = {"idempotency-key": strong_key()}
         path = "/v1/registrations/{}/cancel"
-        assert (await house.organizer.post(path.format(first["registration"]["id"]), headers=key)).is_success
-        other = await house.organizer.post(path.format(second["registration"]["id"]), headers=key)
+        assert (
+            await platform.organizer.post(path.format(first["registration"]["id"]), headers=key)
+        ).is_success
+        other = await platform.organizer.post(path.format(second["registration"]["id"]), headers=key)
         assert other.json()["type"].endswith("key_reused")
 
 
 async def test_strong_reads_pass_a_barrier():
     """`consistency=strong` goes through the ledger's barrier before it reads."""
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         passed = []
-        barrier = house.ledger.barrier
+        barrier = platform.ledger.barrier
 
         async def counting_barrier():
             passed.append(1)
             await barrier()
 
-        house.ledger.barrier = counting_barrier
+        platform.ledger.barrier = counting_barrier
         for path in (
             f"/v1/registrations/{created['link']}",
             f"/v1/events/{created['registration']['event']}/seats",
         ):
-            assert (await house.public.get(f"{path}?consistency=strong")).status_code == 200
+            assert (await platform.public.get(f"{path}?consistency=strong")).status_code == 200
         assert len(passed) == 2
         assert (
-            await house.public.get(f"/v1/registrations/{created['link']}?consistency=weak")
+            await platform.public.get(f"/v1/registrations/{created['link']}?consistency=weak")
         ).status_code == 400
 
 
 async def test_log_contains_no_links_ticket_codes_or_names():
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
-        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
-        records = await house.log.read(0, 0, 100, 0.0)
-        link = house.signer.read_link(created["link"])
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
+        await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
+        records = await platform.log.read(0, 0, 100, 0.0)
+        link = platform.signer.read_link(created["link"])
         assert link is not None
         for record in records:
             assert created["link"].encode() not in record.value
@@ -382,117 +388,123 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
 
     The clock is frozen to check that equal timestamps do not hide the refusal.
     """
-    async with a_house() as house:
+    async with running_platform() as platform:
         wall_clock.freeze()
-        event = await house.open_event()
-        created = (await house.register(event)).json()
+        event = await platform.open_event()
+        created = (await platform.register(event)).json()
         path, async_headers = (
             f"/v1/registrations/{created['registration']['id']}",
             {"prefer": "respond-async"},
         )
-        await house.pause()
+        await platform.pause()
         contact = {"name": "Mary", "email": "mary@example.org"}
         pending = [
-            await house.public.post(
+            await platform.public.post(
                 f"/v1/registrations/{created['link']}/transfer",
                 json={"contact": contact},
                 headers=async_headers,
             ),
-            await house.organizer.patch(path, json={"metadata": {"table": "7"}}, headers=async_headers),
+            await platform.organizer.patch(path, json={"metadata": {"table": "7"}}, headers=async_headers),
         ]
-        await house.decide()
-        decided = [await house.organizer.get(response.headers["location"]) for response in pending]
+        await platform.decide()
+        decided = [await platform.organizer.get(response.headers["location"]) for response in pending]
         assert [response.status_code for response in decided] == [200, 409]
         assert decided[1].json()["refusal"] == "version_conflict"
-        assert (await house.organizer.get(path)).json()["contact"]["name"] == "Mary"
+        assert (await platform.organizer.get(path)).json()["contact"]["name"] == "Mary"
 
 
 async def test_only_the_first_concurrent_request_with_the_same_if_match_succeeds():
-    async with a_house() as house:
-        created = (await house.register(await house.open_event(), person("Ada", 3))).json()
+    async with running_platform() as platform:
+        created = (await platform.register(await platform.open_event(), person("Ada", 3))).json()
         path, seats = f"/v1/registrations/{created['link']}/cancel", created["registration"]["seats"]
         headers = {"prefer": "respond-async", "if-match": '"1"'}
-        await house.pause()
+        await platform.pause()
         pending = [
-            await house.public.post(path, json={"seat": seat["number"]}, headers=headers) for seat in seats
+            await platform.public.post(path, json={"seat": seat["number"]}, headers=headers) for seat in seats
         ]
-        await house.decide()
-        decided = [(await house.public.get(response.headers["location"])).status_code for response in pending]
+        await platform.decide()
+        decided = [
+            (await platform.public.get(response.headers["location"])).status_code for response in pending
+        ]
         assert decided == [200, 409, 409]
 
 
 async def test_patch_racing_with_an_erasure_does_not_restore_personal_data():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event)).json()
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event)).json()
         path, async_headers = (
             f"/v1/registrations/{created['registration']['id']}",
             {"prefer": "respond-async"},
         )
-        other = (await house.register(event, person("Eve"))).json()["registration"]["id"]
-        await house.organizer.patch(f"/v1/registrations/{other}", json={"metadata": {"table": "1"}})
-        await house.pause()
-        await house.organizer.post(
+        other = (await platform.register(event, person("Eve"))).json()["registration"]["id"]
+        await platform.organizer.patch(f"/v1/registrations/{other}", json={"metadata": {"table": "1"}})
+        await platform.pause()
+        await platform.organizer.post(
             f"/v1/events/{event}/erasures", json={"email": "ada@example.org"}, headers=async_headers
         )
-        change = await house.organizer.patch(path, json={"metadata": {"table": "7"}}, headers=async_headers)
-        await house.decide()
-        assert (await house.organizer.get(change.headers["location"])).status_code == 200
+        change = await platform.organizer.patch(
+            path, json={"metadata": {"table": "7"}}, headers=async_headers
+        )
+        await platform.decide()
+        assert (await platform.organizer.get(change.headers["location"])).status_code == 200
         async with asyncio.timeout(30):
-            while not (await house.organizer.get(path)).json()["erased"]:  # noqa: ASYNC110 - a moment later
+            while not (await platform.organizer.get(path)).json()["erased"]:  # noqa: ASYNC110 - a moment later
                 await asyncio.sleep(0.01)
-        assert (await house.organizer.get(f"/v1/registrations/{other}")).json()["metadata"] == {"table": "1"}
+        assert (await platform.organizer.get(f"/v1/registrations/{other}")).json()["metadata"] == {
+            "table": "1"
+        }
 
 
 async def test_a_refusal_keeps_its_reason_after_a_transfer():
     """A refusal shows no registration, so its receipt has nothing to hide from a former holder."""
-    async with a_house() as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform() as platform:
+        created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
-        refused = await house.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        refused = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
         receipt = refused.headers["location"]
-        assert (await house.public.get(receipt)).json()["refusal"] == "not_held"
-        transfer = await house.public.post(f"{path}/transfer", json={"contact": person("Mary")["contact"]})
+        assert (await platform.public.get(receipt)).json()["refusal"] == "not_held"
+        transfer = await platform.public.post(f"{path}/transfer", json={"contact": person("Mary")["contact"]})
         assert transfer.status_code == 200
-        assert (await house.public.get(receipt)).json()["refusal"] == "not_held"
+        assert (await platform.public.get(receipt)).json()["refusal"] == "not_held"
 
 
 @pytest.mark.parametrize("frozen", [False, True])
 async def test_new_holders_no_op_receipt_is_valid_until_the_next_transfer(frozen):
-    async with a_house() as house:
+    async with running_platform() as platform:
         if frozen:
             wall_clock.freeze()
-        created = await registered(house, await house.open_event(holds={"ttl_s": 600}))
-        await house.public.post(f"/v1/registrations/{created['link']}/confirm")
+        created = await create_registration(platform, await platform.open_event(holds={"ttl_s": 600}))
+        await platform.public.post(f"/v1/registrations/{created['link']}/confirm")
         mary, eve = ({"contact": person(name)["contact"]} for name in ("Mary", "Eve"))
-        await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=mary)
-        path = f"/v1/registrations/{house.signer.link(created['registration']['id'], 2)}"
-        unchanged = await house.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=mary)
+        path = f"/v1/registrations/{platform.signer.link(created['registration']['id'], 2)}"
+        unchanged = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
         receipt = unchanged.headers["location"]
-        assert (await house.public.get(receipt)).status_code == 200
+        assert (await platform.public.get(receipt)).status_code == 200
         move = {"seat": created["registration"]["seats"][0]["number"], "category": "vip"}
-        assert (await house.public.post(f"{path}/move", json=move)).status_code == 200
-        assert (await house.public.get(receipt)).status_code == 200
-        assert (await house.public.post(f"{path}/transfer", json=eve)).status_code == 200
-        assert (await house.public.get(receipt)).status_code == 410
+        assert (await platform.public.post(f"{path}/move", json=move)).status_code == 200
+        assert (await platform.public.get(receipt)).status_code == 200
+        assert (await platform.public.post(f"{path}/transfer", json=eve)).status_code == 200
+        assert (await platform.public.get(receipt)).status_code == 410
 
 
 async def test_former_holder_learns_nothing_from_old_receipts_or_if_match():
     """The receipt of a no-op command shows the current state, and If-Match could reveal the current
     version.
     """
-    async with a_house() as house:
-        created = (await house.register(await house.open_event(holds={"ttl_s": 600}))).json()
+    async with running_platform() as platform:
+        created = (await platform.register(await platform.open_event(holds={"ttl_s": 600}))).json()
         path = f"/v1/registrations/{created['link']}"
-        await house.public.post(f"{path}/confirm")
-        again = await house.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        await platform.public.post(f"{path}/confirm")
+        again = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
         receipt = again.headers["location"]
-        assert (await house.public.get(receipt)).status_code == 200
+        assert (await platform.public.get(receipt)).status_code == 200
         contact = {"name": "Mary", "email": "mary@example.org"}
-        assert (await house.public.post(f"{path}/transfer", json={"contact": contact})).status_code == 200
-        assert (await house.public.get(receipt)).status_code == 410
+        assert (await platform.public.post(f"{path}/transfer", json={"contact": contact})).status_code == 200
+        assert (await platform.public.get(receipt)).status_code == 410
         for version in range(1, 5):
-            response = await house.public.post(
+            response = await platform.public.post(
                 f"{path}/transfer", json={"contact": contact}, headers={"if-match": f'"{version}"'}
             )
             assert response.status_code == 410
@@ -500,10 +512,10 @@ async def test_former_holder_learns_nothing_from_old_receipts_or_if_match():
 
 async def test_private_email_domain_is_accepted_only_if_configured():
     for domains, status in (((), 422), (("office.local",), 201)):
-        async with a_house(quick(private_domains=domains)) as house:
-            event = await house.open_event()
+        async with running_platform(quick(private_domains=domains)) as platform:
+            event = await platform.open_event()
             body = person() | {"contact": {"name": "Ada", "email": "ada@office.local"}}
-            response = await house.register(event, body)
+            response = await platform.register(event, body)
             assert response.status_code == status
             if status == 422:
                 [error] = response.json()["errors"]
@@ -511,11 +523,11 @@ async def test_private_email_domain_is_accepted_only_if_configured():
 
 
 async def test_pasted_email_addresses_are_stripped_of_surrounding_text():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         body = person() | {"contact": {"name": "Ada", "email": "\u200bAda <Ada@example.org>"}}
         body["seats"][0]["attendee"] = {"name": "Bob", "email": "mailto:bob@example.org"}
-        created = (await house.register(event, body)).json()
-        shown = (await house.public.get(f"/v1/registrations/{created['link']}")).json()
+        created = (await platform.register(event, body)).json()
+        shown = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()
         assert shown["contact"]["email"] == "Ada@example.org"
         assert shown["registration"]["seats"][0]["attendee"]["email"] == "bob@example.org"

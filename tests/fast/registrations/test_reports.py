@@ -6,54 +6,54 @@ from datetime import date
 from pypdfium2 import PdfDocument
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.printing import text_of
-from tests.support.registrations.reports import EVENT, eater
+from tests.support.registrations.reports import EVENT, order_with_diet
 from veltrix.ports.people_search import ReportQuery
 from veltrix.registrations.people_index import PeopleIndex
 
 
-async def report(house, event, language="en", **query):
-    response = await house.organizer.get(
+async def report(platform, event, language="en", **query):
+    response = await platform.organizer.get(
         f"/v1/events/{event}/report", params=query, headers={"accept-language": language}
     )
     assert response.status_code == 200, response.text
     return response.json()
 
 
-def counted(body, question):
+def answer_counts(body, question):
     """Return the (places, unpaid, waiting) counts for each answer to a question."""
     summary = next(item for item in body["questions"] if item["question"] == question)
     return {item["answer"]: (item["places"], item["unpaid"], item["waiting"]) for item in summary["answers"]}
 
 
 async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled():
-    async with a_house() as house:
-        event = await house.open_event(**EVENT)
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENT)
         people = [
-            eater("Ada", "vegan", dinner=True, allergies="Nüsse", beds=2, car=True),
-            eater("Bob", "vegan", beds=1.5),
-            eater("Cleo", "all", allergies="Nüsse"),
-            eater("Dora", "all", car=False),
+            order_with_diet("Ada", "vegan", dinner=True, allergies="Nüsse", beds=2, car=True),
+            order_with_diet("Bob", "vegan", beds=1.5),
+            order_with_diet("Cleo", "all", allergies="Nüsse"),
+            order_with_diet("Dora", "all", car=False),
         ]
-        registrations = [(await house.register(event, item)).json()["registration"] for item in people]
-        paid = await house.organizer.post(
+        registrations = [(await platform.register(event, item)).json()["registration"] for item in people]
+        paid = await platform.organizer.post(
             f"/v1/registrations/{registrations[0]['id']}/payments", json={"amount_minor": 16400}
         )
         assert paid.status_code == 200, paid.text
-        body = await report(house, event)
-        assert counted(body, "diet") == {"all": (1, 1, 1), "vegan": (2, 1, 0)}
-        assert counted(body, "allergies") == {"Nüsse": (2, 1, 0)}
-        assert counted(body, "car") == {"true": (1, 0, 0), "false": (0, 0, 1)}
+        body = await report(platform, event)
+        assert answer_counts(body, "diet") == {"all": (1, 1, 1), "vegan": (2, 1, 0)}
+        assert answer_counts(body, "allergies") == {"Nüsse": (2, 1, 0)}
+        assert answer_counts(body, "car") == {"true": (1, 0, 0), "false": (0, 0, 1)}
         beds = next(item for item in body["questions"] if item["question"] == "beds")
         assert (beds["sum"], beds["unanswered"]["places"]) == (3.5, 1)
-        with_dinner = await report(house, event, category="dinner")
-        assert counted(with_dinner, "diet") == {"all": (0, 0, 0), "vegan": (1, 0, 0)}
-        await house.organizer.post(
+        with_dinner = await report(platform, event, category="dinner")
+        assert answer_counts(with_dinner, "diet") == {"all": (0, 0, 0), "vegan": (1, 0, 0)}
+        await platform.organizer.post(
             f"/v1/registrations/{registrations[1]['id']}/cancel"
         )  # Dora gets the place
-        body = await report(house, event, "de")
-        assert counted(body, "diet") == {"all": (2, 2, 0), "vegan": (1, 0, 0)}
+        body = await report(platform, event, "de")
+        assert answer_counts(body, "diet") == {"all": (2, 2, 0), "vegan": (1, 0, 0)}
         diet = body["questions"][0]
         assert (diet["label"], [item["label"] for item in diet["answers"]]) == (
             "Essen",
@@ -62,32 +62,34 @@ async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled()
 
 
 async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():
-    async with a_house() as house:
+    async with running_platform() as platform:
         food = {"title": "Food", "amount_minor": 2140, "tax_percent": 7}
         ticket = {"key": "std", "title": "Dinner", "price": {"amount_minor": 14040, "currency": "EUR"}}
-        event = await house.open_event(
+        event = await platform.open_event(
             slug="dinner",
             categories=[ticket | {"tax_percent": 19, "tax_parts": [food]}],
             payment={"at_door": True},
         )
         for name in ("Ada", "Bob"):
-            await house.register(event, person(name))
-        (sold,) = (await report(house, event))["tickets"]
+            await platform.register(event, person(name))
+        (sold,) = (await report(platform, event))["tickets"]
         assert (sold["amount_minor"], sold["tax_minor"]) == (28080, 2 * (1900 + 140))
-        assert "Includes VAT." in (await house.public.get(f"/e/{event}", follow_redirects=True)).text
+        assert "Includes VAT." in (await platform.public.get(f"/e/{event}", follow_redirects=True)).text
 
 
 async def test_sales_are_counted_by_ticket_and_day():
     """Leaving the waitlist does not count as a returned ticket. A rebuilt index has the same counts."""
-    async with a_house() as house:
-        event = await house.open_event(**EVENT)
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENT)
         registrations = [
-            (await house.register(event, eater(name, "all", dinner=name == "Ada"))).json()["registration"]
+            (await platform.register(event, order_with_diet(name, "all", dinner=name == "Ada"))).json()[
+                "registration"
+            ]
             for name in ("Ada", "Bob", "Cleo", "Dora", "Eve")
         ]
         for number in (4, 0):
-            await house.organizer.post(f"/v1/registrations/{registrations[number]['id']}/cancel")
-        body = await report(house, event)
+            await platform.organizer.post(f"/v1/registrations/{registrations[number]['id']}/cancel")
+        body = await report(platform, event)
         standard, dinner = body["tickets"]
         assert (standard["places"], standard["waiting"], standard["returned"]) == (3, 0, 1)
         assert (standard["amount_minor"], standard["tax_minor"]) == (35700, 5700)
@@ -95,35 +97,35 @@ async def test_sales_are_counted_by_ticket_and_day():
         (day,) = body["days"]
         assert (day["places"], day["returned"], day["amount_minor"]) == (3, 1, 35700)
         query = ReportQuery(event, "Europe/Berlin")
-        fresh = await PeopleIndex(house.ledger, house.vault).counts(query)
+        fresh = await PeopleIndex(platform.ledger, platform.vault).counts(query)
         assert {key: sales.returned for key, sales in fresh.sales.items()} == {"std": 1, "dinner": 1}
         assert fresh.sales["std"].amount_minor == 35700
 
 
 async def test_erased_person_counts_as_a_ticket_without_answers():
-    async with a_house() as house:
-        event = await house.open_event(**EVENT)
-        await house.register(event, eater("Ada", "vegan", allergies="Rare"))
-        assert counted(await report(house, event), "allergies") == {"Rare": (1, 1, 0)}
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        body = await report(house, event)
-        assert counted(body, "allergies") == {}
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENT)
+        await platform.register(event, order_with_diet("Ada", "vegan", allergies="Rare"))
+        assert answer_counts(await report(platform, event), "allergies") == {"Rare": (1, 1, 0)}
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        body = await report(platform, event)
+        assert answer_counts(body, "allergies") == {}
         assert (body["tickets"][0]["places"], body["questions"][0]["unanswered"]["places"]) == (1, 1)
 
 
 async def test_report_for_an_unknown_ticket_type_returns_400():
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.organizer.get(f"/v1/events/{event}/report?category=sdt")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.organizer.get(f"/v1/events/{event}/report?category=sdt")
         assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "query:category")
 
 
 async def test_report_workbook_has_sheets_for_answers_tickets_and_days():
-    async with a_house() as house:
-        event = await house.open_event(**EVENT)
-        await house.register(event, eater("Ada", "vegan", dinner=True, beds=2))
-        house.organizer.headers["accept-language"] = "de"
-        response = await house.organizer.get(f"/v1/events/{event}/report-workbook")
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENT)
+        await platform.register(event, order_with_diet("Ada", "vegan", dinner=True, beds=2))
+        platform.organizer.headers["accept-language"] = "de"
+        response = await platform.organizer.get(f"/v1/events/{event}/report-workbook")
         book = CalamineWorkbook.from_filelike(io.BytesIO(response.content))
         answers, tickets, days = (book.get_sheet_by_name(name).to_python() for name in book.sheet_names)
         assert ["Essen", "Vegan!", 1.0, 1.0, 0.0] in answers
@@ -133,14 +135,16 @@ async def test_report_workbook_has_sheets_for_answers_tickets_and_days():
 
 
 async def test_answer_list_pdf_has_selected_questions_and_no_names():
-    async with a_house() as house:
-        event = await house.open_event(**EVENT)
-        await house.register(event, eater("Ada", "vegan", dinner=True, allergies="Nüsse", car=True))
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENT)
+        await platform.register(
+            event, order_with_diet("Ada", "vegan", dinner=True, allergies="Nüsse", car=True)
+        )
         path = f"/v1/events/{event}/answer-list"
-        response = await house.organizer.get(f"{path}?category=dinner&questions=diet,allergies")
+        response = await platform.organizer.get(f"{path}?category=dinner&questions=diet,allergies")
         assert response.headers["content-type"] == "application/pdf", response.text
         text = " ".join(text_of(page) for page in PdfDocument(response.content))
         for shown in ("Party", "Dinner", "Diet", "Vegan", "Nüsse"):
             assert shown in text, text
         assert "Ada" not in text and "By car" not in text
-        assert (await house.organizer.get(f"{path}?questions=dite")).status_code == 400
+        assert (await platform.organizer.get(f"{path}?questions=dite")).status_code == 400

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, closing
 import pytest
 
 from tests.support.filling.served import config_of
-from tests.support.journal import a_journal, all_rows
+from tests.support.journal import all_rows, create_journal
 from tests.support.observability.samples import total
 from tests.support.released.stored import ORGANIZER, RELEASES
 from veltrix.adapters.sql.documents import SqlDocuments
@@ -62,7 +62,7 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
         rebookings = LegacyRebookings(documents, signer_of(config), SystemEntropy())
         metrics = Metrics()
         balance = BalanceCheck(store, metrics)
-        journal = a_journal(ledger, store, PARTITIONS, rebookings=rebookings, balance=balance)
+        journal = create_journal(ledger, store, PARTITIONS, rebookings=rebookings, balance=balance)
         rows = await all_rows(journal, ORGANIZER)
         await balance.check_next()
         assert total(metrics, "veltrix_journal_checks_total", outcome="unbalanced") == 0

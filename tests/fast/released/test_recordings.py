@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.filling.money import MERCHANT, PRICE_MINOR
 from tests.support.released.questions import is_refusal, unanswered
-from tests.support.released.stored import RELEASES, Answers, Asked, unexplained
+from tests.support.released.stored import RELEASES, RequestKey, Responses, unexplained
 
 FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
 
@@ -22,12 +22,12 @@ def release(request):
 
 
 @pytest.fixture(scope="module", params=["embedded", "cluster"])
-def answers(request, release) -> Answers:
+def answers(request, release) -> Responses:
     """Return the release's recorded responses for each deployment mode."""
     return release.answers(request.param)
 
 
-def bodies(answers: Answers, path: str) -> list[Any]:
+def bodies(answers: Responses, path: str) -> list[Any]:
     """Return the merchant's successful responses. `*` in `path` matches an id."""
     pattern = re.compile("/v1/" + path.replace("*", "[^/?]+") + r"(\?.*)?")
     return [
@@ -37,12 +37,12 @@ def bodies(answers: Answers, path: str) -> list[Any]:
     ]
 
 
-def items(answers: Answers, path: str) -> list[Any]:
+def items(answers: Responses, path: str) -> list[Any]:
     """Return the items of all lists at a path."""
     return [item for body in bodies(answers, path) for item in body["items"]]
 
 
-def registrations_of(answers: Answers, name: str) -> list[Any]:
+def registrations_of(answers: Responses, name: str) -> list[Any]:
     """Return a person's registrations."""
     views = bodies(answers, "registrations/*")
     return [view["registration"] for view in views if view["contact"]["name"] == name]
@@ -59,9 +59,9 @@ def test_every_get_operation_has_a_successful_recorded_response(release, answers
 def test_only_a_successful_response_at_the_exact_path_covers_an_operation():
     paths = ["/v1/events", "/v1/events/{event}", "/v1/events/{event}/seats"]
     answers = {
-        Asked("acme", "/v1/events?limit=5"): {"items": []},
-        Asked("acme", "/v1/events/evt_1"): {"status": 404},
-        Asked("acme", "/v1/events/evt_1/seats"): {"status": "open"},
+        RequestKey("acme", "/v1/events?limit=5"): {"items": []},
+        RequestKey("acme", "/v1/events/evt_1"): {"status": 404},
+        RequestKey("acme", "/v1/events/evt_1/seats"): {"status": "open"},
     }
     assert unanswered(paths, answers) == ["/v1/events/{event}"]
 

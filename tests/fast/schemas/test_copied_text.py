@@ -6,15 +6,15 @@ import json
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.platform import person, running_platform, strong_key
 from veltrix.spreadsheets.csv_writer import csv_line
 
 FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
 
 
 async def test_invisible_characters_are_stripped_from_a_registration():
-    async with a_house() as house:
-        event = await house.open_event(form=FORM)
+    async with running_platform() as platform:
+        event = await platform.open_event(form=FORM)
         body = person()
         body["contact"]["name"] = "\u202aAda\u00a0Love\u00adlace\u202c\t"
         body["seats"] = [{"category": "std\u200b ", "attendee": {"name": "نمی\u200cخواهم\r\n"}}]
@@ -23,9 +23,11 @@ async def test_invisible_characters_are_stripped_from_a_registration():
             "metadata": {"t\u200bable": "7\u200b"},
             "consents": [{"key": "terms\u200b", "version": "1\t"}],
         }
-        created = await house.register(event, body)
+        created = await platform.register(event, body)
         assert created.status_code == 201, created.text
-        view = (await house.organizer.get(f"/v1/registrations/{created.json()['registration']['id']}")).json()
+        view = (
+            await platform.organizer.get(f"/v1/registrations/{created.json()['registration']['id']}")
+        ).json()
         assert view["contact"]["name"] == "Ada\u00a0Lovelace"
         assert view["registration"]["seats"][0]["category"] == "std"
         assert view["registration"]["seats"][0]["attendee"]["name"] == "نمی\u200cخواهم"
@@ -34,22 +36,24 @@ async def test_invisible_characters_are_stripped_from_a_registration():
 
 
 async def test_request_with_invisible_characters_is_idempotent():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         headers = {"idempotency_key": strong_key()}
-        first, again = [await house.register(event, person("A\u200bda\u00ad"), **headers) for _ in range(2)]
+        first, again = [
+            await platform.register(event, person("A\u200bda\u00ad"), **headers) for _ in range(2)
+        ]
         assert (first.status_code, again.status_code) == (201, 201)
         assert first.json()["registration"]["id"] == again.json()["registration"]["id"]
 
 
 async def test_nul_characters_and_lone_surrogates_are_rejected():
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.register(event, person("A\0d\0a\0"))
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.register(event, person("A\0d\0a\0"))
         assert response.status_code == 422
         assert [error["field"] for error in response.json()["errors"]] == ["/contact/name", "/contact/email"]
         lone_surrogate = json.dumps(person("Ada \ud83d")).encode()
-        sent = await house.public.post(
+        sent = await platform.public.post(
             f"/v1/events/{event}/registrations",
             content=lone_surrogate,
             headers={"idempotency-key": strong_key(), "content-type": "application/json"},
@@ -61,28 +65,28 @@ async def test_nul_characters_and_lone_surrogates_are_rejected():
     "copied", ["early-bird", "EARLY\u2011BIRD\u200b", "Early – Bird", "\u202aEARLY-\r\nBIRD\u202c"]
 )
 async def test_access_code_matches_despite_case_dashes_and_invisible_characters(copied):
-    async with a_house() as house:
-        event = await house.open_event(access_codes=[{"code": "EARLY-BIRD"}])
-        assert (await house.register(event, person(access_code="late-bird"))).status_code == 403
-        assert (await house.register(event, person(access_code=copied))).status_code == 201
+    async with running_platform() as platform:
+        event = await platform.open_event(access_codes=[{"code": "EARLY-BIRD"}])
+        assert (await platform.register(event, person(access_code="late-bird"))).status_code == 403
+        assert (await platform.register(event, person(access_code=copied))).status_code == 201
 
 
 async def test_event_texts_are_sanitized_but_keep_soft_hyphens():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             slug="autumn\u200b",
             title={"default": "de", "values": {"de\u200b": "Donaudampf\u00adschiff\u00adfahrt\u200b\r\n"}},
             description="One\r\n\u200btwo",
             time_zone=" Europe/Berlin\u200b",
             form=FORM,
         )
-        view = (await house.public.get(f"/v1/events/{event}")).json()
+        view = (await platform.public.get(f"/v1/events/{event}")).json()
         assert (view["slug"], view["time_zone"]) == ("autumn", "Europe/Berlin")
         assert view["title"]["values"] == {"de": "Donaudampf\u00adschiff\u00adfahrt"}
         assert view["description"]["values"] == {"en": "One\ntwo"}
         assert view["form"]["questions"][0]["label"]["values"] == {"en": "Anything?"}
-        assert (await house.public.get("/e/acme/autumn%E2%80%8B")).status_code == 200
-        changed = await house.organizer.patch(f"/v1/events/{event}", json={"title": "Au\u200btumn"})
+        assert (await platform.public.get("/e/acme/autumn%E2%80%8B")).status_code == 200
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Au\u200btumn"})
         assert changed.json()["title"]["values"] == {"en": "Autumn"}
 
 

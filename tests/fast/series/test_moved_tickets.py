@@ -6,11 +6,11 @@ from random import Random
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person
-from tests.support.payments.shop import begun
+from tests.support.payments.shop import start_online_payment
+from tests.support.platform import person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import registration
-from tests.support.series.passes import act
+from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import (
     EARLY_BIRD,
     accepted,
@@ -34,15 +34,15 @@ def seeds(quick, full):
     return [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= quick)) for seed in range(full)]
 
 
-async def move(house, link, event):
-    return accepted(await act(house, link, "other-dates", event=event))["link"]
+async def move(platform, link, event):
+    return accepted(await post_as_holder(platform, link, "other-dates", event=event))["link"]
 
 
-async def refunds_of_returning(house, link, indexes):
+async def refunds_of_returning(platform, link, indexes):
     """Return the refund and the remaining total after each of these tickets is returned."""
-    seats, sums = (await registration(house, link))["seats"], []
+    seats, sums = (await registration(platform, link))["seats"], []
     for index in indexes:
-        returned = accepted(await act(house, link, "cancel", seat=seats[index]["number"]))
+        returned = accepted(await post_as_holder(platform, link, "cancel", seat=seats[index]["number"]))
         payment = returned["registration"]["payment"]
         sums.append((payment.get("refund_minor", 0), payment["total_minor"]))
     return sums
@@ -69,50 +69,50 @@ def random_terms(random):
 async def test_moving_does_not_change_what_returning_refunds(seed):
     """Of two equal orders, one moves to earlier or later dates, whose terms and prices may differ."""
     random = Random(seed)
-    async with a_house() as house:
-        _, events = await priced_series(house, access_codes=[HALF], **random_terms(random))
+    async with running_platform() as platform:
+        _, events = await priced_series(platform, access_codes=[HALF], **random_terms(random))
         origin, *targets = random.sample(events, random.randint(2, 3))
         count, code = random.randint(1, 3), random.choice([None, "HALF"])
         unmoved_link, moved_link = [
-            await paid_order(house, origin, name, count, access_code=code) for name in ("Ada", "Bo")
+            await paid_order(platform, origin, name, count, access_code=code) for name in ("Ada", "Bo")
         ]
         for event in (origin, *targets):
             if random.random() < 0.5:
                 categories = [ticket_type("std", random.choice([3000, 4000, 5000]))]
-                await change_event(house, event, categories=categories, **random_terms(random))
-        first_ms = (await house.ledger.event(events[0])).event.spec.starts_ms()
+                await change_event(platform, event, categories=categories, **random_terms(random))
+        first_ms = (await platform.ledger.event(events[0])).event.spec.starts_ms()
         wall_clock.move_to(first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
         for target in targets:
-            moved_link = accepted(await as_staff(house, moved_link, "other-dates", event=target))["link"]
+            moved_link = accepted(await as_staff(platform, moved_link, "other-dates", event=target))["link"]
         indexes = random.sample(range(count), count)
-        assert await refunds_of_returning(house, moved_link, indexes) == await refunds_of_returning(
-            house, unmoved_link, indexes
+        assert await refunds_of_returning(platform, moved_link, indexes) == await refunds_of_returning(
+            platform, unmoved_link, indexes
         )
 
 
 async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
     """The organizer has lowered the terms since, and the original date is over."""
-    async with a_house() as house:
-        _, events = await priced_series(house)
-        link = await paid_order(house, events[0])
+    async with running_platform() as platform:
+        _, events = await priced_series(platform)
+        link = await paid_order(platform, events[0])
         for event in events[0], events[2]:
-            await change_event(house, event, refund_steps=[{"hours": 24, "percent": 50}])
-        link = await move(house, link, events[2])
-        wall_clock.move_to((await house.ledger.event(events[1])).event.spec.starts_ms())
-        assert await refunds_of_returning(house, link, [0]) == [(4000, 0)]
+            await change_event(platform, event, refund_steps=[{"hours": 24, "percent": 50}])
+        link = await move(platform, link, events[2])
+        wall_clock.move_to((await platform.ledger.event(events[1])).event.spec.starts_ms())
+        assert await refunds_of_returning(platform, link, [0]) == [(4000, 0)]
 
 
 @pytest.mark.parametrize("seed", seeds(3, 20))
 async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
     """After any orders, moves and returns, each date counts the uses that began there."""
     random = Random(seed)
-    async with a_house() as house:
-        _, events = await priced_series(house, access_codes=[HALF | {"uses": 2}])
+    async with running_platform() as platform:
+        _, events = await priced_series(platform, access_codes=[HALF | {"uses": 2}])
         uses, orders = dict.fromkeys(events[:3], 0), []
         for step in range(16):
             event = random.choice(list(uses))
             if not orders or random.random() < 0.4:
-                response = await house.register(
+                response = await platform.register(
                     event, person(f"P{step}", access_code="HALF", payment="at_door")
                 )
                 assert response.is_success == (uses[event] < 2)
@@ -122,37 +122,39 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
                 continue
             link, present, has_moved = orders.pop(random.randrange(len(orders)))
             if event == present:
-                accepted(await act(house, link, "cancel"))
+                accepted(await post_as_holder(platform, link, "cancel"))
                 uses[event] -= not has_moved
             else:
-                orders.append((await move(house, link, event), event, True))
+                orders.append((await move(platform, link, event), event, True))
             for date, expected in uses.items():
-                view = accepted(await house.organizer.get(f"/v1/events/{date}"))
+                view = accepted(await platform.organizer.get(f"/v1/events/{date}"))
                 assert view["access_codes"][0]["used"] == expected
 
 
 async def test_a_single_use_code_gives_one_ticket():
     """The new date's own code with the same number stays unused."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         batch = {"key": "gifts", "count": 1, "discount": {"percent": 100}}
-        _, events = await priced_series(house, code_batches=[batch])
+        _, events = await priced_series(platform, code_batches=[batch])
         first, second = [
-            accepted(await house.organizer.get(f"/v1/events/{event}/code-batches/gifts"))["codes"][0]["code"]
+            accepted(await platform.organizer.get(f"/v1/events/{event}/code-batches/gifts"))["codes"][0][
+                "code"
+            ]
             for event in events[:2]
         ]
-        await move(house, await paid_order(house, events[0], access_code=first), events[1])
-        again = await house.register(events[0], person("Bo", access_code=first))
+        await move(platform, await paid_order(platform, events[0], access_code=first), events[1])
+        again = await platform.register(events[0], person("Bo", access_code=first))
         assert "access_code_used_up" in again.text
-        accepted(await house.register(events[1], person("Bo", access_code=second)))
+        accepted(await platform.register(events[1], person("Bo", access_code=second)))
 
 
 async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
-    async with a_house() as house:
+    async with running_platform() as platform:
         categories = [ticket_type("std", 4000), ticket_type("vip", 9000)]
-        _, events = await priced_series(house, categories=categories, access_codes=[HALF])
-        link = await paid_order(house, events[0], access_code="HALF", payment="at_door")
-        link = await move(house, await move(house, link, events[1]), events[2])
-        upgraded = accepted(await as_staff(house, link, "move", seat=1, category="vip"))
+        _, events = await priced_series(platform, categories=categories, access_codes=[HALF])
+        link = await paid_order(platform, events[0], access_code="HALF", payment="at_door")
+        link = await move(platform, await move(platform, link, events[1]), events[2])
+        upgraded = accepted(await as_staff(platform, link, "move", seat=1, category="vip"))
         assert upgraded["registration"]["payment"]["total_minor"] == 4500
 
 
@@ -172,68 +174,68 @@ async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
 )
 async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target):
     """The order keeps its answers, its price and its refund, although a guest has yet to answer."""
-    async with a_house() as house:
-        _, events = await priced_series(house, form={"questions": [DIET]})
+    async with running_platform() as platform:
+        _, events = await priced_series(platform, form={"questions": [DIET]})
         seats = [
             {"category": "std", "answers": {"diet": "vegan"}},
             {"category": "std", "answers_later": True},
         ]
-        link = accepted(await house.register(events[0], person(payment="transfer") | {"seats": seats}))[
+        link = accepted(await platform.register(events[0], person(payment="transfer") | {"seats": seats}))[
             "link"
         ]
-        accepted(await as_staff(house, link, "payments", amount_minor=8000))
-        await change_event(house, events[1], **target)
-        link = await move(house, link, events[1])
-        moved = await registration(house, link)
+        accepted(await as_staff(platform, link, "payments", amount_minor=8000))
+        await change_event(platform, events[1], **target)
+        link = await move(platform, link, events[1])
+        moved = await registration(platform, link)
         assert (moved["status"], moved["seats"][0]["answers"]) == ("confirmed", {"diet": "vegan"})
-        assert await refunds_of_returning(house, link, [0]) == [(4000, 4000)]
+        assert await refunds_of_returning(platform, link, [0]) == [(4000, 4000)]
 
 
 async def test_only_staff_can_move_to_a_pricier_unopened_closed_or_already_booked_date():
-    async with a_house() as house:
-        _, events = await priced_series(house)
-        await change_event(house, events[1], windows=[{"opens_at": "2031-03-01T00:00:00Z"}])
-        accepted(await house.organizer.post(f"/v1/events/{events[2]}/close"))
-        await paid_order(house, events[3])
-        await change_event(house, events[4], categories=[ticket_type("std", 5000)])
-        link = await paid_order(house, events[0])
+    async with running_platform() as platform:
+        _, events = await priced_series(platform)
+        await change_event(platform, events[1], windows=[{"opens_at": "2031-03-01T00:00:00Z"}])
+        accepted(await platform.organizer.post(f"/v1/events/{events[2]}/close"))
+        await paid_order(platform, events[3])
+        await change_event(platform, events[4], categories=[ticket_type("std", 5000)])
+        link = await paid_order(platform, events[0])
         for event in events[1:5]:
-            assert (await act(house, link, "other-dates", event=event)).status_code == 409
-            link = accepted(await as_staff(house, link, "other-dates", event=event))["link"]
-        assert (await registration(house, link))["payment"]["total_minor"] == 4000
+            assert (await post_as_holder(platform, link, "other-dates", event=event)).status_code == 409
+            link = accepted(await as_staff(platform, link, "other-dates", event=event))["link"]
+        assert (await registration(platform, link))["payment"]["total_minor"] == 4000
 
 
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 async def test_early_bird_tickets_move_to_the_next_price_step(rules):
     """The tickets keep their price and quantity discount. Rules version 12 does not offer such a date."""
-    async with a_house(rules_version=rules) as house:
+    async with running_platform(rules_version=rules) as platform:
         discount = {"min_tickets": 2, "percent": 50, "categories": ["early"]}
-        _, events = await priced_series(house, quantity_discounts=[discount], **EARLY_BIRD)
-        await paid_order(house, events[1], "Bo", 1, "early")
-        link = await paid_order(house, events[0], "Ada", 2, "early")
-        offers = accepted(await house.public.get(f"/v1/registrations/{link}/other-dates"))["items"]
+        _, events = await priced_series(platform, quantity_discounts=[discount], **EARLY_BIRD)
+        await paid_order(platform, events[1], "Bo", 1, "early")
+        link = await paid_order(platform, events[0], "Ada", 2, "early")
+        offers = accepted(await platform.public.get(f"/v1/registrations/{link}/other-dates"))["items"]
         assert offers[0]["event"] == events[2 if rules == 12 else 1]
-        link = await move(house, link, offers[0]["event"])
-        assert (await registration(house, link))["payment"]["total_minor"] == 4500
-        assert await refunds_of_returning(house, link, [0]) == [(1500, 3000)]
+        link = await move(platform, link, offers[0]["event"])
+        assert (await registration(platform, link))["payment"]["total_minor"] == 4500
+        assert await refunds_of_returning(platform, link, [0]) == [(1500, 3000)]
 
 
 @pytest.mark.parametrize("step", ["_hold_seats", "_plan_departure", "_leave", "_join"])
 async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monkeypatch, step):
     """The newest rules are adopted just before this step, and the order keeps its terms."""
     run_step = getattr(RebookingJob, step)
-    async with a_house(rules_version=12) as house:
-        _, events = await priced_series(house)
-        link = await paid_order(house, events[0])
-        await change_event(house, events[1], refund_steps=[{"hours": 24, "percent": 50}])
+    async with running_platform(rules_version=12) as platform:
+        _, events = await priced_series(platform)
+        link = await paid_order(platform, events[0])
+        await change_event(platform, events[1], refund_steps=[{"hours": 24, "percent": 50}])
 
         async def update_first(*arguments):
-            await house.adopt_newest_rules()
+            await platform.adopt_newest_rules()
             return await run_step(*arguments)
 
         monkeypatch.setattr(RebookingJob, step, update_first)
-        assert await refunds_of_returning(house, await move(house, link, events[1]), [0]) == [(4000, 0)]
-        assert (await registration(house, link))["status"] == "cancelled"
+        assert await refunds_of_returning(platform, await move(platform, link, events[1]), [0]) == [(4000, 0)]
+        assert (await registration(platform, link))["status"] == "cancelled"
 
 
 @pytest.mark.parametrize("seed", seeds(1, 4))
@@ -245,12 +247,12 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
         IN_REQUEST.set(True)
         await process.service.start()
 
-    async def scenario(platform):
-        house, interrupted = platform.house, set()
-        _, (origin, target, *_) = await priced_series(house, access_codes=[HALF])
+    async def scenario(simulation):
+        platform, interrupted = simulation.platform, set()
+        _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF])
         for writes in range(1, 40):
-            link = await paid_order(house, origin, f"P{writes}", access_code="HALF")
-            process = Process(platform)
+            link = await paid_order(platform, origin, f"P{writes}", access_code="HALF")
+            process = Process(simulation)
             await process.run(start_counting_writes(process))
             process.writes_left = writes
             if await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target}):
@@ -259,14 +261,14 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             statuses = [
                 status
                 for event in (origin, target)
-                for status in (await platform.statuses(event))[writes - 1 :]
+                for status in (await simulation.statuses(event))[writes - 1 :]
             ]
             assert statuses.count("confirmed") <= 1
             interrupted.add(tuple(statuses))
             await asyncio.sleep(120)
-            statuses = await platform.statuses(origin) + await platform.statuses(target)
-            assert statuses.count("confirmed") == sum(await platform.taken([origin, target])) == writes
-            payment = (await registration(house, await move(house, link, target)))["payment"]
+            statuses = await simulation.statuses(origin) + await simulation.statuses(target)
+            assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == writes
+            payment = (await registration(platform, await move(platform, link, target)))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
         pytest.fail("the request never ends")
 
@@ -276,45 +278,45 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
 def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
     """The buyer moves one date twice and returns a ticket, and staff move another date onto the same one."""
 
-    async def scenario(platform):
-        house, provider = platform.house, platform.provider
+    async def scenario(simulation):
+        platform, provider = simulation.platform, simulation.provider
         accepted(
-            await house.organizer.put(
+            await platform.organizer.put(
                 "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
             )
         )
         discount = {"min_tickets": 3, "percent": 10, "all_tickets": True}
         _, events = await priced_series(
-            house, payment={"online": {"minutes": 30}}, quantity_discounts=[discount]
+            platform, payment={"online": {"minutes": 30}}, quantity_discounts=[discount]
         )
         dates = [{"event": event, "seats": [{"category": "std"}] * 3} for event in events[:3]]
-        booked = accepted(await book(house, booking([], dates=dates, payment="online")))
+        booked = accepted(await book(platform, booking([], dates=dates, payment="online")))
         first, second, third = (date["link"] for date in booked["dates"])
-        assert provider.pay((await begun(house, first))["id"])
-        await platform.wait_hours(1)
-        assert await platform.statuses(events[1]) == ["confirmed"]
-        moved = await move(house, await move(house, second, events[3]), events[4])
-        await refunds_of_returning(house, moved, [0])
-        accepted(await as_staff(house, third, "other-dates", event=events[4]))
+        assert provider.pay((await start_online_payment(platform, first))["id"])
+        await simulation.wait_hours(1)
+        assert await simulation.statuses(events[1]) == ["confirmed"]
+        moved = await move(platform, await move(platform, second, events[3]), events[4])
+        await refunds_of_returning(platform, moved, [0])
+        accepted(await as_staff(platform, third, "other-dates", event=events[4]))
         await asyncio.sleep(120)
         assert [page.refunded_minor for page in provider.pages.values()] == [3 * 3600 - 2 * 4000]
-        assert await platform.taken(events) == [3, 0, 0, 0, 5, 0]
-        accepted(await house.public.post(f"/v1/registrations/{first}/dates/cancel"))
+        assert await simulation.taken(events) == [3, 0, 0, 0, 5, 0]
+        accepted(await platform.public.post(f"/v1/registrations/{first}/dates/cancel"))
         await asyncio.sleep(120)
         assert [page.refunded_minor for page in provider.pages.values()] == [9 * 3600]
-        assert await platform.taken(events) == [0] * 6
+        assert await simulation.taken(events) == [0] * 6
 
     simulate(scenario)
 
 
 async def test_returning_all_dates_does_not_promise_the_refund_terms_of_one():
     """The first date refunds only half, and the page is that of the second."""
-    async with a_house() as house:
-        _, events = await priced_series(house)
-        await change_event(house, events[0], refund_steps=[{"hours": 24, "percent": 50}])
-        link = accepted(await book(house, booking(events[:2], payment="transfer")))["dates"][1]["link"]
-        accepted(await as_staff(house, link, "dates/payments", amount_minor=8000))
-        this_date, all_dates = words_on((await house.public.get(f"/r/{link}/cancel")).text).split(
+    async with running_platform() as platform:
+        _, events = await priced_series(platform)
+        await change_event(platform, events[0], refund_steps=[{"hours": 24, "percent": 50}])
+        link = accepted(await book(platform, booking(events[:2], payment="transfer")))["dates"][1]["link"]
+        accepted(await as_staff(platform, link, "dates/payments", amount_minor=8000))
+        this_date, all_dates = words_on((await platform.public.get(f"/r/{link}/cancel")).text).split(
             "All dates"
         )[:2]
         assert "Full refund until" in this_date

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.console.browsing import mails
-from tests.support.house import person, strong_key
-from tests.support.payments.shop import begun
+from tests.support.payments.shop import start_online_payment
+from tests.support.platform import person, strong_key
 from tests.support.series import passes
 from tests.support.series.bookings import book, booking, open_dates, paid_dates
 from tests.support.series.processes import simulate
@@ -28,62 +28,64 @@ RECOVERY_S = 120
 class Outage:
     """Processing or the log is down inside this context, and for three more hours."""
 
-    def __init__(self, platform, part):
-        self._platform, self._part = platform, part
+    def __init__(self, simulation, part):
+        self._platform, self._part = simulation, part
 
     async def __aenter__(self):
-        house = self._platform.house
+        platform = self._platform.platform
         if self._part == "processing":
-            await house.pause()
+            await platform.pause()
             return
 
         async def append(*_):
             raise Unavailable("the log is down")
 
-        house.log.append = append
+        platform.log.append = append
 
     async def __aexit__(self, error, *_):
         if error is None:
-            house = self._platform.house
+            platform = self._platform.platform
             await self._platform.wait_hours(3)
             if self._part == "processing":
-                await house.decide()
+                await platform.decide()
             else:
-                del house.log.append
+                del platform.log.append
             await asyncio.sleep(RECOVERY_S)
 
 
-async def stages(house):
-    records = await house.service.features.bookings.coordinator.records.page("acme", 100)
+async def stages(platform):
+    records = await platform.service.features.bookings.coordinator.records.page("acme", 100)
     return {record.value.stage for record in records}
 
 
-async def visits_left(house, link):
-    return (await house.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
+async def visits_left(platform, link):
+    return (await platform.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
 
 
-async def a_pass(house):
+async def buy_pass(platform):
     """Return the link of a pass with three visits, and the occurrences after its withdrawal period."""
-    series, sale = await passes.a_sale(house)
-    return await passes.a_card(house, sale), [date["event"] for date in (await dates(house, series))[2:]]
+    series, sale = await passes.create_pass_sale(platform)
+    return await passes.buy_pass(platform, sale), [
+        date["event"] for date in (await dates(platform, series))[2:]
+    ]
 
 
 def test_booking_stays_atomic_after_a_kill_at_any_step():
     """The abandoned booking is released or confirmed, and a later retry succeeds."""
 
-    async def scenario(platform):
-        house = platform.house
-        events = await open_dates(house, [50] * 3)
+    async def scenario(simulation):
+        platform = simulation.platform
+        events = await open_dates(platform, [50] * 3)
         for writes in range(1, 40):
-            process, key, body = await platform.start_process(), strong_key(), booking(events, f"P{writes}")
+            process, key, body = await simulation.start_process(), strong_key(), booking(events, f"P{writes}")
             process.writes_left = writes
             if await book(process, body, key) is not None:
                 return writes
             await asyncio.sleep(90)
-            assert await platform.taken(events) in ([writes - 1] * 3, [writes] * 3)
-            assert await stages(house) <= {BookingStage.CONFIRMED, BookingStage.RELEASED}
-            assert (await book(house, body, key)).json()["state"] == "confirmed"
-            assert await platform.taken(events) == [writes] * 3
+            assert await simulation.taken(events) in ([writes - 1] * 3, [writes] * 3)
+            assert await stages(platform) <= {BookingStage.CONFIRMED, BookingStage.RELEASED}
+            assert (await book(platform, body, key)).json()["state"] == "confirmed"
+            assert await simulation.taken(events) == [writes] * 3
         pytest.fail("the request never ends")
 
     assert simulate(scenario) > 8
@@ -93,14 +95,14 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
 def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
     """The request has ended by the time the first hold is decided. A retry starts a new booking."""
 
-    async def scenario(platform):
-        house, key = platform.house, strong_key()
-        events = await open_dates(house, [1] * 3)
-        async with Outage(platform, part):
-            assert (await book(house, booking(events), key)).json()["state"] == "taking"
-        assert (await platform.taken(events), await stages(house)) == ([0] * 3, {BookingStage.RELEASED})
-        assert (await book(house, booking(events), key)).json()["state"] == "confirmed"
-        assert await platform.taken(events) == [1] * 3
+    async def scenario(simulation):
+        platform, key = simulation.platform, strong_key()
+        events = await open_dates(platform, [1] * 3)
+        async with Outage(simulation, part):
+            assert (await book(platform, booking(events), key)).json()["state"] == "taking"
+        assert (await simulation.taken(events), await stages(platform)) == ([0] * 3, {BookingStage.RELEASED})
+        assert (await book(platform, booking(events), key)).json()["state"] == "confirmed"
+        assert await simulation.taken(events) == [1] * 3
 
     simulate(scenario)
 
@@ -112,14 +114,17 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
 def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
     """That release requested all holds at once. A hold that is delayed for hours must not take a seat."""
 
-    async def scenario(platform):
-        house = platform.house
-        events, coordinator = await open_dates(house, [1] * 3), house.service.features.bookings.coordinator
-        gateway, in_transit = house.service.base.submitter.gateway, []
+    async def scenario(simulation):
+        platform = simulation.platform
+        events, coordinator = (
+            await open_dates(platform, [1] * 3),
+            platform.service.features.bookings.coordinator,
+        )
+        gateway, in_transit = platform.service.base.submitter.gateway, []
 
         async def append(envelope):
             await gateway.append_and_wait(
-                envelope, (await house.ledger.event(envelope.event)).partition, 0, ""
+                envelope, (await platform.ledger.event(envelope.event)).partition, 0, ""
             )
 
         async def take_holds_like_0_7_0(record, envelopes):
@@ -130,13 +135,13 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
             return await coordinator.records.change(record, old)
 
         coordinator.take_holds = take_holds_like_0_7_0
-        async with Outage(platform, "processing"):
-            await book(house, booking(events))
+        async with Outage(simulation, "processing"):
+            await book(platform, booking(events))
         for envelope in in_transit:
             await append(envelope)
         await asyncio.sleep(1)
-        assert await platform.taken(events) == [taken] * 3
-        assert await stages(house) == {BookingStage.CONFIRMED if taken else BookingStage.RELEASED}
+        assert await simulation.taken(events) == [taken] * 3
+        assert await stages(platform) == {BookingStage.CONFIRMED if taken else BookingStage.RELEASED}
 
     simulate(scenario, rules_version=10)
 
@@ -145,9 +150,9 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
 def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monkeypatch, rules):
     """The occurrence that was confirmed is cancelled again, and no confirmation is mailed."""
 
-    async def scenario(platform):
-        house, submit = platform.house, SystemCommands.submit_named
-        events = await open_dates(house, [1, 1], holds={"ttl_s": 600})
+    async def scenario(simulation):
+        platform, submit = simulation.platform, SystemCommands.submit_named
+        events = await open_dates(platform, [1, 1], holds={"ttl_s": 600})
 
         async def lose_one(self, entry, command, *arguments):
             if isinstance(command, ConfirmHold) and entry.event.id == events[1]:
@@ -155,12 +160,12 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
             return await submit(self, entry, command, *arguments)
 
         monkeypatch.setattr(SystemCommands, "submit_named", lose_one)
-        await book(house, booking(events))
-        await platform.wait_hours(3)
+        await book(platform, booking(events))
+        await simulation.wait_hours(3)
         monkeypatch.undo()
         await asyncio.sleep(RECOVERY_S)
-        assert (await platform.taken(events), await stages(house)) == ([0, 0], {BookingStage.RELEASED})
-        assert mails(house) == []
+        assert (await simulation.taken(events), await stages(platform)) == ([0, 0], {BookingStage.RELEASED})
+        assert mails(platform) == []
 
     simulate(scenario, rules_version=rules)
 
@@ -170,18 +175,20 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
 def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, rules):
     """The holds last only 30 minutes, and every date has a waitlist."""
 
-    async def scenario(platform):
-        house, account = platform.house, {"provider": "stripe", "secret": "rk_live_1"}
-        assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
-        events = await paid_dates(house, [1] * 3)
-        payment = await begun(house, (await book(house, booking(events))).json()["dates"][0]["link"])
+    async def scenario(simulation):
+        platform, account = simulation.platform, {"provider": "stripe", "secret": "rk_live_1"}
+        assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
+        events = await paid_dates(platform, [1] * 3)
+        payment = await start_online_payment(
+            platform, (await book(platform, booking(events))).json()["dates"][0]["link"]
+        )
         for event in events:
-            await house.register(event, person("Bo"))
-        async with Outage(platform, part):
-            assert platform.provider.pay(payment["id"])
-        assert [await platform.statuses(event) for event in events] == [["confirmed", "waitlisted"]] * 3
-        assert [page.refunded_minor for page in platform.provider.pages.values()] == [0]
-        assert mails(house)[-1][1]["subject"].startswith("You are registered")
+            await platform.register(event, person("Bo"))
+        async with Outage(simulation, part):
+            assert simulation.provider.pay(payment["id"])
+        assert [await simulation.statuses(event) for event in events] == [["confirmed", "waitlisted"]] * 3
+        assert [page.refunded_minor for page in simulation.provider.pages.values()] == [0]
+        assert mails(platform)[-1][1]["subject"].startswith("You are registered")
 
     simulate(scenario, rules_version=rules)
 
@@ -189,19 +196,19 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
 def test_a_visit_is_booked_after_a_kill_at_any_step():
     """Another process finishes the visit, and a later retry returns the result."""
 
-    async def scenario(platform):
-        house = platform.house
-        link, events = await a_pass(house)
+    async def scenario(simulation):
+        platform = simulation.platform
+        link, events = await buy_pass(platform)
         for writes in range(2, 40):  # the first claims the key
-            process, key = await platform.start_process(), strong_key()
+            process, key = await simulation.start_process(), strong_key()
             process.writes_left = writes
             if await passes.book(process, link, events[0], key) is not None:
                 return writes
             await asyncio.sleep(35)
-            assert (await platform.taken(events[:1]), await visits_left(house, link)) == ([1], 2)
-            visit = (await passes.book(house, link, events[0], key)).json()
+            assert (await simulation.taken(events[:1]), await visits_left(platform, link)) == ([1], 2)
+            visit = (await passes.book(platform, link, events[0], key)).json()
             assert visit["state"] == "booked"
-            assert (await passes.act(house, visit["link"], "cancel")).is_success
+            assert (await passes.post_as_holder(platform, visit["link"], "cancel")).is_success
             await asyncio.sleep(5)
         pytest.fail("the request never ends")
 
@@ -212,13 +219,13 @@ def test_a_visit_is_booked_after_a_kill_at_any_step():
 def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
     """The request need not be repeated."""
 
-    async def scenario(platform):
-        house, key = platform.house, strong_key()
-        link, events = await a_pass(house)
-        async with Outage(platform, part):
-            await passes.book(house, link, events[0], key)
-        assert (await platform.taken(events[:1]), await visits_left(house, link)) == ([1], 2)
-        assert (await passes.book(house, link, events[0], key)).json()["state"] == "booked"
+    async def scenario(simulation):
+        platform, key = simulation.platform, strong_key()
+        link, events = await buy_pass(platform)
+        async with Outage(simulation, part):
+            await passes.book(platform, link, events[0], key)
+        assert (await simulation.taken(events[:1]), await visits_left(platform, link)) == ([1], 2)
+        assert (await passes.book(platform, link, events[0], key)).json()["state"] == "booked"
 
     simulate(scenario)
 
@@ -229,16 +236,16 @@ def test_retry_restarts_an_abandoned_visit(monkeypatch):
     async def unwanted(*_):
         return None
 
-    async def scenario(platform):
-        house, key = platform.house, strong_key()
-        link, events = await a_pass(house)
+    async def scenario(simulation):
+        platform, key = simulation.platform, strong_key()
+        link, events = await buy_pass(platform)
         monkeypatch.setattr(PassVisits, "_envelope_if_wanted", unwanted)
-        assert (await passes.book(house, link, events[0], key)).status_code == 503
-        assert await visits_left(house, link) == 3
+        assert (await passes.book(platform, link, events[0], key)).status_code == 503
+        assert await visits_left(platform, link) == 3
         monkeypatch.undo()
         for _ in range(2):
-            assert (await passes.book(house, link, events[0], key)).json()["state"] == "booked"
-        assert await visits_left(house, link) == 2
+            assert (await passes.book(platform, link, events[0], key)).json()["state"] == "booked"
+        assert await visits_left(platform, link) == 2
 
     simulate(scenario)
 
@@ -246,18 +253,18 @@ def test_retry_restarts_an_abandoned_visit(monkeypatch):
 def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
     """The pass is transferred while the visit is unfinished, so the visit is restored to the pass."""
 
-    async def scenario(platform):
-        house, process = platform.house, await platform.start_process()
-        link, events = await a_pass(house)
+    async def scenario(simulation):
+        platform, process = simulation.platform, await simulation.start_process()
+        link, events = await buy_pass(platform)
         process.writes_left = 3  # the key, the visit and its deduction
         await passes.book(process, link, events[0])
-        registration = house.signer.read_link(link).registration
+        registration = platform.signer.read_link(link).registration
         body = {"contact": person("Bo")["contact"]}
         assert (
-            await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
+            await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
         ).is_success
         await asyncio.sleep(35)
-        assert await platform.taken(events[:1]) == [0]
-        assert await visits_left(house, house.signer.link(registration, 2)) == 3
+        assert await simulation.taken(events[:1]) == [0]
+        assert await visits_left(platform, platform.signer.link(registration, 2)) == 3
 
     simulate(scenario)

@@ -2,37 +2,37 @@
 
 from __future__ import annotations
 
-from tests.support.house import a_house
-from tests.support.series.series import a_series, dates, settled
+from tests.support.platform import running_platform
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 
 
 async def test_public_date_list_is_paginated_and_omits_drafts_and_excluded_dates():
-    async with a_house() as house:
-        series = await a_series(house)
-        events = [date["event"] for date in await dates(house, series)]
-        assert (await house.register(events[1])).status_code == 201
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        events = [date["event"] for date in await dates(platform, series)]
+        assert (await platform.register(events[1])).status_code == 201
         patch = {"without": ["2031-03-25"], "dates": ["2031-03-20T19:00"], "open": False}
-        await house.organizer.patch(f"/v1/series/{series}", json=patch)
-        await settled(house, series)
-        assert len(await dates(house, series)) == 7
+        await platform.organizer.patch(f"/v1/series/{series}", json=patch)
+        await wait_for_series(platform, series)
+        assert len(await dates(platform, series)) == 7
         path = f"/v1/organizers/acme/series/{series}"
-        view = (await house.public.get(path)).json()
+        view = (await platform.public.get(path)).json()
         assert set(view) == {"id", "title", "time_zone", "only_together", "url", "calendar_url"}
-        first = (await house.public.get(f"{path}/dates?limit=3")).json()
-        rest = (await house.public.get(f"{path}/dates", params={"cursor": first["next_cursor"]})).json()
+        first = (await platform.public.get(f"{path}/dates?limit=3")).json()
+        rest = (await platform.public.get(f"{path}/dates", params={"cursor": first["next_cursor"]})).json()
         assert [date["event"] for date in first["items"] + rest["items"]] == [events[0], *events[2:]]
         assert (len(first["items"]), rest["next_cursor"]) == (3, None)
         assert set(rest["items"][0]) == {"event", "title", "status", "starts_at", "ends_at", "free", "url"}
-        await house.organizer.post(f"/v1/events/{events[0]}/close")
-        fresh = (await house.public.get(f"{path}/dates?consistency=strong")).json()
+        await platform.organizer.post(f"/v1/events/{events[0]}/close")
+        fresh = (await platform.public.get(f"{path}/dates?consistency=strong")).json()
         assert fresh["items"][0]["status"] == "closed"
-        assert (await house.public.get(f"/v1/series/{series}/dates")).status_code == 401
+        assert (await platform.public.get(f"/v1/series/{series}/dates")).status_code == 401
         for organizer in ("other", "%00"):
-            assert (await house.public.get(path.replace("acme", organizer))).status_code == 404
+            assert (await platform.public.get(path.replace("acme", organizer))).status_code == 404
 
 
 async def test_series_with_only_drafts_is_hidden_from_the_public():
-    async with a_house() as house:
+    async with running_platform() as platform:
         body = {
             "slug": "secret",
             "title": "Secret",
@@ -42,7 +42,7 @@ async def test_series_with_only_drafts_is_hidden_from_the_public():
             "pools": [{"key": "main", "capacity": 3}],
             "categories": [{"key": "std", "title": "Standard"}],
         }
-        event = (await house.organizer.post("/v1/events", json=body)).json()["id"]
-        path = f"/v1/organizers/acme/series/{await a_series(house, event=event)}"
+        event = (await platform.organizer.post("/v1/events", json=body)).json()["id"]
+        path = f"/v1/organizers/acme/series/{await create_weekly_series(platform, event=event)}"
         for suffix in ("", "/dates"):
-            assert (await house.public.get(path + suffix)).json()["type"].endswith("unknown_series")
+            assert (await platform.public.get(path + suffix)).json()["type"].endswith("unknown_series")

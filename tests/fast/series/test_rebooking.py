@@ -8,13 +8,18 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import EVENT, a_house, person
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import TERMS as ONLINE
-from tests.support.payments.shop import a_shop, begun, bought, eventually
+from tests.support.payments.shop import create_held_order, eventually, online_shop, start_online_payment
 from tests.support.payments.transfers import TERMS
-from tests.support.series.date_changes import a_course, registration, take, told
-from tests.support.series.series import a_series, dates, settled
+from tests.support.platform import EVENT, person, running_platform
+from tests.support.series.date_changes import (
+    create_rebookable_series,
+    notice_kinds,
+    registration,
+    submit_date_change,
+)
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.series.rebooking import offers
 
@@ -22,59 +27,62 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
-    async with a_house() as house:
-        _, events = await a_course(house, pools=[{"key": "main", "capacity": 3}])
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform, pools=[{"key": "main", "capacity": 3}])
         for _ in range(2):
-            assert (await house.register(events[1], person("Bo"))).status_code == 201
+            assert (await platform.register(events[1], person("Bo"))).status_code == 201
         friend = {"name": "Cy", "email": "cy@example.org"}
         body = person("Ada") | {"seats": [{"category": "std"}, {"category": "std", "attendee": friend}]}
-        link = (await house.register(events[0], body)).json()["link"]
-        page = (await house.public.get(f"/r/{link}/date")).text
+        link = (await platform.register(events[0], body)).json()["link"]
+        page = (await platform.public.get(f"/r/{link}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == events[2:]
-        moved = await take(house, link, events[3])
+        moved = await submit_date_change(platform, link, events[3])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert "Your date has been changed." in (await house.public.get(moved.headers["location"])).text
-        rebooked = await registration(house, new_link)
+        assert "Your date has been changed." in (await platform.public.get(moved.headers["location"])).text
+        rebooked = await registration(platform, new_link)
         assert (rebooked["event"], rebooked["status"], len(rebooked["seats"])) == (events[3], "confirmed", 2)
-        assert (await registration(house, link))["status"] == "cancelled"
-        people = (await house.organizer.get(f"/v1/events/{events[3]}/registrations")).json()["items"]
+        assert (await registration(platform, link))["status"] == "cancelled"
+        people = (await platform.organizer.get(f"/v1/events/{events[3]}/registrations")).json()["items"]
         assert people[0]["seats"][1]["attendee"] == friend
-        again = await take(house, link, events[4])
+        again = await submit_date_change(platform, link, events[4])
         assert again.status_code == 409
 
 
 async def test_rebooking_through_the_api_works_by_link_or_id_and_is_idempotent():
-    async with a_house() as house:
-        _, events = await a_course(house)
-        created = (await house.register(events[0], person("Ada"))).json()
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform)
+        created = (await platform.register(events[0], person("Ada"))).json()
         path = f"/v1/registrations/{created['link']}/other-dates"
-        offered = (await house.public.get(path)).json()
+        offered = (await platform.public.get(path)).json()
         assert [item["event"] for item in offered["items"]] == events[1:]
-        assert (await house.public.post(path, json={"event": events[0]})).status_code == 409
-        new = (await house.public.post(path, json={"event": events[2]})).json()
-        assert (await house.public.post(path, json={"event": events[2]})).json() == new
-        assert (await house.public.post(path, json={"event": events[3]})).status_code == 409
-        assert (await house.public.get(path)).json() == {"items": [], "instead": new, "next_cursor": None}
-        assert (await registration(house, created["link"]))["status"] == "cancelled"
+        assert (await platform.public.post(path, json={"event": events[0]})).status_code == 409
+        new = (await platform.public.post(path, json={"event": events[2]})).json()
+        assert (await platform.public.post(path, json={"event": events[2]})).json() == new
+        assert (await platform.public.post(path, json={"event": events[3]})).status_code == 409
+        assert (await platform.public.get(path)).json() == {"items": [], "instead": new, "next_cursor": None}
+        assert (await registration(platform, created["link"]))["status"] == "cancelled"
         path = f"/v1/registrations/{new['registration']}/other-dates"
-        assert (await house.public.post(path, json={"event": events[1]})).status_code == 401
-        last = (await house.organizer.post(path, json={"event": events[1]})).json()
-        rebooked = await registration(house, last["link"])
+        assert (await platform.public.post(path, json={"event": events[1]})).status_code == 401
+        last = (await platform.organizer.post(path, json={"event": events[1]})).json()
+        rebooked = await registration(platform, last["link"])
         assert (rebooked["event"], rebooked["status"]) == (events[1], "confirmed")
 
 
 async def test_rebooking_moves_the_payment():
-    async with a_house() as house:
+    async with running_platform() as platform:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await a_course(house, categories=priced, **TERMS)
-        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
-        assert (await house.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
-        moved = await take(house, created["link"], events[1])
+        assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
+        moved = await submit_date_change(platform, created["link"], events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        rebooked, before = await registration(house, new_link), await registration(house, created["link"])
+        rebooked, before = (
+            await registration(platform, new_link),
+            await registration(platform, created["link"]),
+        )
         assert (rebooked["status"], rebooked["payment"]["paid_minor"], rebooked["payment"]["due_minor"]) == (
             "confirmed",
             3500,
@@ -88,60 +96,60 @@ async def test_rebooking_moves_the_payment():
 
 
 async def test_rebooking_sends_only_a_confirmation_mail():
-    async with a_house() as house:
+    async with running_platform() as platform:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await a_course(house, categories=priced, **TERMS)
-        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
-        assert (await house.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
-        before = await told(house)
-        assert (await take(house, created["link"], events[1])).status_code == 303
-        assert (await told(house))[len(before) :] == [(events[1], "confirmed")]
+        assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
+        before = await notice_kinds(platform)
+        assert (await submit_date_change(platform, created["link"], events[1])).status_code == 303
+        assert (await notice_kinds(platform))[len(before) :] == [(events[1], "confirmed")]
 
 
 async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
-    async with a_house(partitions=3) as house:
-        _, events = await a_course(house)
-        link, seen = (await house.register(events[0], person("Ada"))).json()["link"], []
+    async with running_platform(partitions=3) as platform:
+        _, events = await create_rebookable_series(platform)
+        link, seen = (await platform.register(events[0], person("Ada"))).json()["link"], []
         for event in (*events[1:4], None):
-            file = (await house.public.get(f"/r/{link}/calendar.ics")).text
+            file = (await platform.public.get(f"/r/{link}/calendar.ics")).text
             seen.append(re.search(r"UID:(\w+)", file)[1])
             seen.append(int(re.search(r"SEQUENCE:(\d+)", file)[1]))
             if event is not None:
-                moved = await take(house, link, event)
+                moved = await submit_date_change(platform, link, event)
                 link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         assert len(set(seen[::2])) == 1
         assert seen[1::2] == sorted(set(seen[1::2]))
 
 
 async def test_rebooking_an_unpaid_order_holds_the_new_date():
-    async with a_house() as house:
+    async with running_platform() as platform:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await a_course(house, categories=priced, **TERMS)
-        link = (await house.register(events[0], person("Ada", payment="transfer"))).json()["link"]
-        before = await told(house)
-        moved = await take(house, link, events[1])
+        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
+        before = await notice_kinds(platform)
+        moved = await submit_date_change(platform, link, events[1])
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert (await registration(house, new_link))["status"] == "held"
-        assert (await told(house))[len(before) :] == [(events[1], "held")]
+        assert (await registration(platform, new_link))["status"] == "held"
+        assert (await notice_kinds(platform))[len(before) :] == [(events[1], "held")]
 
 
 async def test_card_payment_moves_with_a_rebooking_and_stays_refundable():
-    async with a_shop() as (house, provider, _):
-        _, events = await a_course(house, categories=EVENT["categories"], **ONLINE)
-        _, link = await bought(house, events[0])
-        payment = await begun(house, link)
+    async with online_shop() as (platform, provider, _):
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **ONLINE)
+        _, link = await create_held_order(platform, events[0])
+        payment = await start_online_payment(platform, link)
         provider.pay(payment["id"])
-        assert (await house.public.get(f"/r/{link}/paid")).headers["location"].endswith("done=paid")
-        moved = await take(house, link, events[1])
+        assert (await platform.public.get(f"/r/{link}/paid")).headers["location"].endswith("done=paid")
+        moved = await submit_date_change(platform, link, events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        rebooked = await registration(house, new_link)
+        rebooked = await registration(platform, new_link)
         assert (rebooked["status"], rebooked["payment"]["due_minor"]) == ("confirmed", 0)
         (page,) = provider.pages.values()
         assert page.refunded_minor == 0
-        await house.organizer.post(f"/v1/registrations/{rebooked['id']}/cancel")
-        await house.organizer.post(f"/v1/registrations/{rebooked['id']}/money-returns", json={})
+        await platform.organizer.post(f"/v1/registrations/{rebooked['id']}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{rebooked['id']}/money-returns", json={})
 
         async def is_refunded():
             return page.refunded_minor == 2500
@@ -150,152 +158,163 @@ async def test_card_payment_moves_with_a_rebooking_and_stays_refundable():
 
 
 async def test_cancelled_date_can_be_rebooked_even_if_rebooking_is_disabled():
-    async with a_house() as house:
-        series, events = await a_course(house)
-        await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
-        await settled(house, series)
-        link = (await house.register(events[0], person("Ada"))).json()["link"]
-        assert (await take(house, link, events[1])).status_code == 409
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
-        assert "Choose another date" in (await house.public.get(f"/r/{link}")).text
-        moved = await take(house, link, events[1])
+    async with running_platform() as platform:
+        series, events = await create_rebookable_series(platform)
+        await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
+        await wait_for_series(platform, series)
+        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        assert (await submit_date_change(platform, link, events[1])).status_code == 409
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
+        assert "Choose another date" in (await platform.public.get(f"/r/{link}")).text
+        moved = await submit_date_change(platform, link, events[1])
         assert moved.status_code == 303, moved.text
 
 
 async def test_rebooking_after_a_refund_requires_a_new_payment():
-    async with a_house() as house:
-        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
-        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        assert "moves to the new date" in (await house.public.get(f"/r/{created['link']}/date")).text
-        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
-        page = (await house.public.get(f"/r/{created['link']}/date")).text
+        assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert "moves to the new date" in (await platform.public.get(f"/r/{created['link']}/date")).text
+        assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
+        page = (await platform.public.get(f"/r/{created['link']}/date")).text
         assert ("another one costs €25" in page, "moves to the new date" in page) == (True, False)
-        moved = await take(house, created["link"], events[1])
-        new = await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
+        moved = await submit_date_change(platform, created["link"], events[1])
+        new = await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
 
 
 @pytest.mark.parametrize(("days", "kept_minor"), [(3, 1750), (10, 0)])
 async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(days, kept_minor):
-    async with a_house() as house:
+    async with running_platform() as platform:
         soon = datetime.now(UTC) + timedelta(days=days)
-        event = await house.open_event(
+        event = await platform.open_event(
             starts_at=f"{soon:%Y-%m-%dT19:00}",
             ends_at=f"{soon:%Y-%m-%dT21:00}",
             categories=[{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}],
             refund_steps=[{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}],
             **TERMS,
         )
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24)
-        created = (await house.register(event, person("Ada", payment="transfer"))).json()
+        series = await create_weekly_series(
+            platform, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24
+        )
+        created = (await platform.register(event, person("Ada", payment="transfer"))).json()
         path, link = f"/v1/registrations/{created['registration']['id']}", created["link"]
-        await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
-        for item in (await dates(house, series))[1:]:
-            page = (await house.public.get(f"/r/{link}/date")).text
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
+        for item in (await dates(platform, series))[1:]:
+            page = (await platform.public.get(f"/r/{link}/date")).text
             assert ("Refund deadlines stay the same" in page) == bool(kept_minor)
             link = (
-                (await take(house, link, item["event"])).headers["location"].split("/r/")[1].partition("?")[0]
+                (await submit_date_change(platform, link, item["event"]))
+                .headers["location"]
+                .split("/r/")[1]
+                .partition("?")[0]
             )
-        assert (await house.public.post(f"/v1/registrations/{link}/cancel")).is_success
-        assert (await registration(house, link))["payment"]["total_minor"] == kept_minor
+        assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).is_success
+        assert (await registration(platform, link))["payment"]["total_minor"] == kept_minor
 
 
 @pytest.mark.parametrize("hours", [100_000, None])
 async def test_rebooking_is_refused_when_too_late_or_disabled(hours):
-    async with a_house() as house:
-        series, events = await a_course(house)
+    async with running_platform() as platform:
+        series, events = await create_rebookable_series(platform)
         if hours is None:
-            await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
-        link = (await house.register(events[0], person("Ada"))).json()["link"]
+            await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
+        link = (await platform.register(events[0], person("Ada"))).json()["link"]
         if hours is not None:
             wall_clock.move_to(1_931_594_400_000)  # some hours before the first date
-        assert not re.search("Change date|Choose another date", (await house.public.get(f"/r/{link}")).text)
-        refused = await take(house, link, events[1])
+        assert not re.search(
+            "Change date|Choose another date", (await platform.public.get(f"/r/{link}")).text
+        )
+        refused = await submit_date_change(platform, link, events[1])
         assert refused.status_code == 409
-        assert (await registration(house, link))["status"] == "confirmed"
+        assert (await registration(platform, link))["status"] == "confirmed"
 
 
 async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch):
     """The new invoice names the same buyer, even if the buyer's address is incomplete."""
-    async with a_house(rules_version=10) as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
+    async with running_platform(rules_version=10) as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await a_course(house, categories=priced, **TERMS)
+        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
         ordered = person("Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"})
-        created = (await house.register(events[0], ordered)).json()
+        created = (await platform.register(events[0], ordered)).json()
         path = f"/v1/registrations/{created['registration']['id']}"
-        await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # now requires an address
-        moved = await take(house, created["link"], events[1])
-        new = (await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0]))["id"]
-        before = (await house.organizer.get(f"{path}/invoices")).json()["items"]
+        moved = await submit_date_change(platform, created["link"], events[1])
+        new = (await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0]))[
+            "id"
+        ]
+        before = (await platform.organizer.get(f"{path}/invoices")).json()["items"]
         assert [item["about"] for item in before] == [None, before[0]["number"]]
-        (new_invoice,) = (await house.organizer.get(f"/v1/registrations/{new}/invoices")).json()["items"]
+        (new_invoice,) = (await platform.organizer.get(f"/v1/registrations/{new}/invoices")).json()["items"]
         assert new_invoice["number"].endswith("-310325-0001")
         assert new_invoice["buyer"]["name"] == "Example Engines Ltd"
-        assert (await told(house))[-1] == (events[0], "invoice"), "the buyer gets the credit note"
+        assert (await notice_kinds(platform))[-1] == (events[0], "invoice"), "the buyer gets the credit note"
 
 
 @pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
 async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatch, terms):
     monkeypatch.setattr(offers, "_can_take", lambda *_: True)  # simulate a stale page
-    async with a_house() as house:
-        _, events = await a_course(
-            house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(
+            platform, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
         )
-        link = (await house.register(events[0], person("Ada"))).json()["link"]
-        faster = (await house.register(events[1], person("Bo"))).json()["link"]
+        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        faster = (await platform.register(events[1], person("Bo"))).json()["link"]
         for _ in range(2):
-            assert (await take(house, link, events[1])).status_code == 409
-        await house.public.post(f"/v1/registrations/{faster}/cancel", json={})
-        assert (await take(house, link, events[1])).status_code == 303
+            assert (await submit_date_change(platform, link, events[1])).status_code == 409
+        await platform.public.post(f"/v1/registrations/{faster}/cancel", json={})
+        assert (await submit_date_change(platform, link, events[1])).status_code == 303
 
 
 async def test_registration_is_rebooked_only_once_and_not_to_an_already_booked_date():
-    async with a_house() as house:
-        _, events = await a_course(house)
-        link = (await house.register(events[0], person("Ada"))).json()["link"]
-        await house.register(events[1], person("Ada"))
-        assert (await take(house, link, events[1])).status_code == 409, "Ada already has this date"
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
-        assert (await take(house, link, events[2])).status_code == 303
-        assert (await take(house, link, events[3])).status_code == 409
-        page = (await house.public.get(f"/r/{link}")).text
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform)
+        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        await platform.register(events[1], person("Ada"))
+        assert (await submit_date_change(platform, link, events[1])).status_code == 409, (
+            "Ada already has this date"
+        )
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
+        assert (await submit_date_change(platform, link, events[2])).status_code == 303
+        assert (await submit_date_change(platform, link, events[3])).status_code == 409
+        page = (await platform.public.get(f"/r/{link}")).text
         assert "Your new date" in page
         assert "Choose another date" not in page
 
 
 async def test_page_explains_that_no_date_has_the_same_price():
-    async with a_house() as house:
-        series, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        link = (await house.register(events[0], person("Ada", payment="transfer"))).json()["link"]
+    async with running_platform() as platform:
+        series, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
         pricier = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
         for item in events[1:]:
             assert (
-                await house.organizer.patch(f"/v1/events/{item}", json={"categories": pricier})
+                await platform.organizer.patch(f"/v1/events/{item}", json={"categories": pricier})
             ).is_success
-        page = (await house.public.get(f"/r/{link}/date")).text
+        page = (await platform.public.get(f"/r/{link}/date")).text
         assert "at the same price" in page
         assert f'/{series}?lang=en">Other dates' in page
 
 
 async def test_page_of_a_cancelled_date_says_when_rebooking_is_impossible():
     """Rules version 10 cannot move the tickets that remain after a transfer."""
-    async with a_house(rules_version=10) as house:
-        series, events = await a_course(house, passing_on=True)
+    async with running_platform(rules_version=10) as platform:
+        series, events = await create_rebookable_series(platform, passing_on=True)
         created = (
-            await house.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})
+            await platform.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})
         ).json()
         seat = created["registration"]["seats"][1]["number"]
-        offer = await house.public.post(f"/v1/registrations/{created['link']}/offers", json={"seat": seat})
-        passed = await house.public.post(
+        offer = await platform.public.post(f"/v1/registrations/{created['link']}/offers", json={"seat": seat})
+        passed = await platform.public.post(
             f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": person("Bo")["contact"]}
         )
         assert passed.is_success, passed.text
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        page = (await house.public.get(f"/r/{created['link']}")).text
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        page = (await platform.public.get(f"/r/{created['link']}")).text
         assert "The date of this order can’t be changed." in page
         assert f'/{series}?lang=en">Other dates' in page

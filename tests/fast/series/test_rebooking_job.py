@@ -8,11 +8,17 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from tests.support.house import EVENT, a_house, person
 from tests.support.invoices.business import SELLER
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import EVENT, person, running_platform
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import a_course, link_of, registration, take, told
+from tests.support.series.date_changes import (
+    create_rebookable_series,
+    link_of,
+    notice_kinds,
+    registration,
+    submit_date_change,
+)
 from tests.support.series.processes import simulate
 from veltrix.domain import limits
 from veltrix.domain.commands import JoinOccurrence
@@ -33,22 +39,22 @@ PRICED = TERMS | {"categories": EVENT["categories"], "returning": True}
 BOB = {"contact": person("Bob")["contact"]}
 
 
-async def paid_ticket(house, seats=1, terms=None, **order):
+async def paid_ticket(platform, seats=1, terms=None, **order):
     """Register Ada and pay €25 per ticket. Return her link, her API path and all events."""
-    _, events = await a_course(house, **PRICED | (terms or {}))
-    created = (await house.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
+    _, events = await create_rebookable_series(platform, **PRICED | (terms or {}))
+    created = (await platform.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
     path = f"/v1/registrations/{created['registration']['id']}"
-    assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500 * seats})).is_success
+    assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500 * seats})).is_success
     return created["link"], path, events
 
 
-async def rebook(house, link, event):
-    return await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
+async def rebook(platform, link, event):
+    return await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
 
 
-async def sums(house, link):
+async def sums(platform, link):
     """Return the status, the total and the amount paid."""
-    view = await registration(house, link)
+    view = await registration(platform, link)
     return view["status"], view["payment"]["total_minor"], view["payment"]["paid_minor"]
 
 
@@ -66,44 +72,44 @@ def before_leaving(monkeypatch, action):
 
 @pytest.mark.parametrize(("steps", "fee_minor"), [([{"hours": 24, "percent": 50}], 1250), ([], 0)])
 async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fee_minor):
-    async with a_house(partitions=3) as house:
-        link, _, events = await paid_ticket(house, 2, {"refund_steps": steps})
-        assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
-        new = (await rebook(house, link, events[1])).json()["link"]
-        assert await sums(house, link) == ("cancelled", fee_minor, 2500)
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+    async with running_platform(partitions=3) as platform:
+        link, _, events = await paid_ticket(platform, 2, {"refund_steps": steps})
+        assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
+        new = (await rebook(platform, link, events[1])).json()["link"]
+        assert await sums(platform, link) == ("cancelled", fee_minor, 2500)
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 @both_rules
 async def test_payments_with_and_without_a_reference_are_both_moved(rules):
-    async with a_house(rules_version=rules) as house:
-        _, events = await a_course(house, **PRICED)
-        created = (await house.register(events[0], person("Ada", payment="at_door"))).json()
+    async with running_platform(rules_version=rules) as platform:
+        _, events = await create_rebookable_series(platform, **PRICED)
+        created = (await platform.register(events[0], person("Ada", payment="at_door"))).json()
         for payment in (
             {"amount_minor": 1000},
             {"amount_minor": 1500, "source": "provider", "reference": "pi_1"},
         ):
-            await house.organizer.post(
+            await platform.organizer.post(
                 f"/v1/registrations/{created['registration']['id']}/payments", json=payment
             )
-        new = (await rebook(house, created["link"], events[1])).json()["link"]
-        assert await sums(house, created["link"]) == ("cancelled", 0, 0)
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+        new = (await rebook(platform, created["link"], events[1])).json()["link"]
+        assert await sums(platform, created["link"]) == ("cancelled", 0, 0)
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 @pytest.mark.parametrize(("action", "body"), [("transfer", BOB), ("cancel", {"seat": 2})])
 async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
     """The new seats are released without a mail, and the holder can try again."""
-    async with a_house() as house:
-        link, path, events = await paid_ticket(house, 2)
-        before_leaving(monkeypatch, lambda: house.organizer.post(f"{path}/{action}", json=body))
-        assert (await rebook(house, link, events[1])).status_code == 409
-        listed = (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
+    async with running_platform() as platform:
+        link, path, events = await paid_ticket(platform, 2)
+        before_leaving(monkeypatch, lambda: platform.organizer.post(f"{path}/{action}", json=body))
+        assert (await rebook(platform, link, events[1])).status_code == 409
+        listed = (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
         assert [item["status"] for item in listed] == ["cancelled"]
-        assert [kind for event, kind in await told(house) if event == events[1]] == []
-        link = await link_of(house, path.rpartition("/")[2])
-        assert (await registration(house, link))["status"] == "confirmed"
-        assert (await rebook(house, link, events[1])).is_success
+        assert [kind for event, kind in await notice_kinds(platform) if event == events[1]] == []
+        link = await link_of(platform, path.rpartition("/")[2])
+        assert (await registration(platform, link))["status"] == "confirmed"
+        assert (await rebook(platform, link, events[1])).is_success
 
 
 @both_rules
@@ -111,111 +117,111 @@ async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch,
 async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeypatch, rules, body):
     """Nothing is left to rebook, so no seat is taken."""
     register = Replacements.register
-    async with a_house(rules_version=rules) as house:
-        link, path, events = await paid_ticket(house)
+    async with running_platform(rules_version=rules) as platform:
+        link, path, events = await paid_ticket(platform)
 
         async def cancel_first(self, context, old, *arguments):
-            assert (await house.organizer.post(f"{path}/cancel", json=body)).is_success
+            assert (await platform.organizer.post(f"{path}/cancel", json=body)).is_success
             return await register(self, context, await self.load(old.id), *arguments)
 
         monkeypatch.setattr(Replacements, "register", cancel_first)
-        assert (await rebook(house, link, events[1])).status_code == 409
-        assert (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"] == []
+        assert (await rebook(platform, link, events[1])).status_code == 409
+        assert (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"] == []
 
 
 async def test_old_ticket_is_kept_if_the_target_is_cancelled_after_the_hold(monkeypatch):
     hold_seats = RebookingJob._hold_seats
-    async with a_house() as house:
-        link, _, events = await paid_ticket(house)
+    async with running_platform() as platform:
+        link, _, events = await paid_ticket(platform)
 
         async def cancel_afterwards(*arguments):
             new = await hold_seats(*arguments)
-            assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
+            assert (await platform.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
             return new
 
         monkeypatch.setattr(RebookingJob, "_hold_seats", cancel_afterwards)
-        assert (await rebook(house, link, events[1])).status_code == 409
-        assert await sums(house, link) == ("confirmed", 2500, 2500)
+        assert (await rebook(platform, link, events[1])).status_code == 409
+        assert await sums(platform, link) == ("confirmed", 2500, 2500)
 
 
 async def test_holder_can_rebook_again_if_the_target_was_cancelled_at_the_last_moment(monkeypatch):
-    async with a_house() as house:
-        link, _, events = await paid_ticket(house)
-        before_leaving(monkeypatch, lambda: house.organizer.post(f"/v1/events/{events[1]}/cancel"))
-        stranded = (await rebook(house, link, events[1])).json()["link"]
-        new = (await rebook(house, stranded, events[2])).json()["link"]
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+    async with running_platform() as platform:
+        link, _, events = await paid_ticket(platform)
+        before_leaving(monkeypatch, lambda: platform.organizer.post(f"/v1/events/{events[1]}/cancel"))
+        stranded = (await rebook(platform, link, events[1])).json()["link"]
+        new = (await rebook(platform, stranded, events[2])).json()["link"]
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
-    async with a_house() as house:
-        _, events = await a_course(house, **PRICED)
-        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform, **PRICED)
+        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
-        before_leaving(monkeypatch, lambda: house.organizer.post(path, json={"amount_minor": 2500}))
-        new = (await rebook(house, created["link"], events[1])).json()["link"]
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+        before_leaving(monkeypatch, lambda: platform.organizer.post(path, json={"amount_minor": 2500}))
+        new = (await rebook(platform, created["link"], events[1])).json()["link"]
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_job_retries_despite_errors_and_stop_requests_once_it_has_left(monkeypatch):
     submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * 10
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0)
-    async with a_house() as house:
-        link, _, events = await paid_ticket(house)
+    async with running_platform() as platform:
+        link, _, events = await paid_ticket(platform)
 
         async def fail_first(self, entry, command, about, name):
             if isinstance(command, JoinOccurrence) and failures:
-                await house.service.jobs.stop("acme", name.partition("/")[0])
+                await platform.service.jobs.stop("acme", name.partition("/")[0])
                 raise failures.pop()
             return await submit(self, entry, command, about, name)
 
         monkeypatch.setattr(SystemCommands, "submit_named", fail_first)
-        new = (await rebook(house, link, events[1])).json()["link"]
-        assert (failures, await sums(house, new)) == ([], ("confirmed", 2500, 2500))
+        new = (await rebook(platform, link, events[1])).json()["link"]
+        assert (failures, await sums(platform, new)) == ([], ("confirmed", 2500, 2500))
 
 
 async def test_a_restore_resumes_a_rebooking_that_only_the_log_knows(monkeypatch):
     """The job was interrupted between leaving and joining, and the backup predates the job."""
-    async with a_house() as house:
-        link, _, events = await paid_ticket(house)
-        backup = dict(house.documents._documents)
+    async with running_platform() as platform:
+        link, _, events = await paid_ticket(platform)
+        backup = dict(platform.documents._documents)
         with monkeypatch.context() as patch:
             patch.setattr(RebookingJob, "_join", AsyncMock(return_value=None))
-            assert (await rebook(house, link, events[1])).status_code == 503
-        house.documents._documents = backup
-        service = house.service
+            assert (await rebook(platform, link, events[1])).status_code == 503
+        platform.documents._documents = backup
+        service = platform.service
         await recover_bookings(RestoreSession(service.base, service.features, Mock(), limits.NEWEST_RULES))
         (job,) = await service.jobs.records.page("acme", 1)
         assert (await service.jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        new = (await house.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+        new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_a_job_that_is_older_than_the_log_moves_no_money_twice():
     """The backup has the job before its first step, and the log has the whole rebooking."""
-    async with a_house() as house:
-        link, path, events = await paid_ticket(house)
-        backup = dict(house.documents._documents)
-        new = (await rebook(house, link, events[1])).json()["link"]
-        house.documents._documents = backup
-        jobs, params = house.service.jobs, RebookingParams(path.rpartition("/")[2], 1, events[1])
+    async with running_platform() as platform:
+        link, path, events = await paid_ticket(platform)
+        backup = dict(platform.documents._documents)
+        new = (await rebook(platform, link, events[1])).json()["link"]
+        platform.documents._documents = backup
+        jobs, params = platform.service.jobs, RebookingParams(path.rpartition("/")[2], 1, events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-rebooking"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        assert await sums(house, new) == ("confirmed", 2500, 2500)
+        assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
-    async with a_house() as house:
-        link, path, events = await paid_ticket(house)
-        jobs, params = house.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
+    async with running_platform() as platform:
+        link, path, events = await paid_ticket(platform)
+        jobs, params = platform.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        new = (await house.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert (await sums(house, link), await sums(house, new)) == (
+        new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
+        assert (await sums(platform, link), await sums(platform, new)) == (
             ("cancelled", 0, 0),
             ("confirmed", 2500, 2500),
         )
@@ -223,94 +229,98 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
 
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
     """The ticket has already been recreated at the new occurrence."""
-    async with a_house(rules_version=10) as house:
-        link, path, events = await paid_ticket(house, 2)
+    async with running_platform(rules_version=10) as platform:
+        link, path, events = await paid_ticket(platform, 2)
         move = LegacyRebookingJob._move_payments
 
         async def transfer_afterwards(*arguments):
             await move(*arguments)
-            assert (await house.organizer.post(f"{path}/transfer", json=BOB | {"seat": 2})).is_success
+            assert (await platform.organizer.post(f"{path}/transfer", json=BOB | {"seat": 2})).is_success
 
         monkeypatch.setattr(LegacyRebookingJob, "_move_payments", transfer_afterwards)
-        new = (await rebook(house, link, events[1])).json()["link"]
-        ticket = await house.organizer.get(f"/v1/registrations/{received_id(path.rpartition('/')[2], 2)}")
-        assert await sums(house, new) == ("confirmed", 5000, 5000)
+        new = (await rebook(platform, link, events[1])).json()["link"]
+        ticket = await platform.organizer.get(f"/v1/registrations/{received_id(path.rpartition('/')[2], 2)}")
+        assert await sums(platform, new) == ("confirmed", 5000, 5000)
         assert ticket.json()["registration"]["status"] == "cancelled"
 
 
 async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
     """The bank will pay out the refund, so the new occurrence is held until it is paid."""
-    async with a_house() as house:
-        link, path, events = await paid_ticket(house)
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        assert (await house.organizer.post(f"{path}/money-returns")).is_success
+    async with running_platform() as platform:
+        link, path, events = await paid_ticket(platform)
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert (await platform.organizer.post(f"{path}/money-returns")).is_success
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
-        assert (await house.organizer.put(f"{path}/refund-account", json=account)).is_success
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
-        assert "another one costs €25" in (await house.public.get(f"/r/{link}/date")).text
-        new = (await rebook(house, link, events[1])).json()["link"]
-        assert await sums(house, new) == ("held", 2500, 0)
+        assert (await platform.organizer.put(f"{path}/refund-account", json=account)).is_success
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
+        assert "another one costs €25" in (await platform.public.get(f"/r/{link}/date")).text
+        new = (await rebook(platform, link, events[1])).json()["link"]
+        assert await sums(platform, new) == ("held", 2500, 0)
 
 
 @both_rules
 @pytest.mark.parametrize("terms", [{}, PRICED], ids=["free", "priced"])
 async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
     """Buyer and new holder cannot see each other's links. The buyer's own rebooking stays in the booking."""
-    async with a_house(rules_version=rules) as house:
-        _, events = await a_course(house, **terms)
-        booked = (await book(house, booking(events[:3], payment="at_door"))).json()
+    async with running_platform(rules_version=rules) as platform:
+        _, events = await create_rebookable_series(platform, **terms)
+        booked = (await book(platform, booking(events[:3], payment="at_door"))).json()
         kept, moving, transferred = (occurrence["link"] for occurrence in booked["dates"])
-        transferred_id = (await registration(house, transferred))["id"]
+        transferred_id = (await registration(platform, transferred))["id"]
         assert (
-            await house.organizer.post(f"/v1/registrations/{transferred_id}/transfer", json=BOB)
+            await platform.organizer.post(f"/v1/registrations/{transferred_id}/transfer", json=BOB)
         ).is_success
-        bob_link = (await rebook(house, await link_of(house, transferred_id), events[3])).json()["link"]
-        moved = (await rebook(house, moving, events[4])).json()["link"]
+        bob_link = (await rebook(platform, await link_of(platform, transferred_id), events[3])).json()["link"]
+        moved = (await rebook(platform, moving, events[4])).json()["link"]
         for link, expected in ((kept, [kept, moved]), (moved, [kept, moved]), (bob_link, [bob_link])):
-            listed = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+            listed = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
             assert [occurrence["link"] for occurrence in listed] == expected
 
 
 @both_rules
 @pytest.mark.parametrize("whole", [False, True])
 async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
-    async with a_house(rules_version=rules) as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        _, path, events = await paid_ticket(house, invoice={"name": "Example Engines Ltd", "city": "London"})
+    async with running_platform(rules_version=rules) as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        _, path, events = await paid_ticket(
+            platform, invoice={"name": "Example Engines Ltd", "city": "London"}
+        )
         assert (
-            await house.organizer.post(f"{path}/transfer", json=BOB | ({} if whole else {"seat": 1}))
+            await platform.organizer.post(f"{path}/transfer", json=BOB | ({} if whole else {"seat": 1}))
         ).is_success
         ada_id = path.rpartition("/")[2]
-        bob_link = await link_of(house, ada_id if whole else received_id(ada_id, 1))
-        new = (await rebook(house, bob_link, events[1])).json()["link"]
-        assert (await house.public.get(f"/v1/registrations/{new}/invoices")).json()["items"] == []
+        bob_link = await link_of(platform, ada_id if whole else received_id(ada_id, 1))
+        new = (await rebook(platform, bob_link, events[1])).json()["link"]
+        assert (await platform.public.get(f"/v1/registrations/{new}/invoices")).json()["items"] == []
 
 
 @both_rules
 def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
 
-    async def scenario(platform):
-        house = platform.house
-        _, events = await a_course(house, pools=[{"key": "main", "capacity": 50}])
-        first, second = await platform.start_process(), await platform.start_process()
+    async def scenario(simulation):
+        platform = simulation.platform
+        _, events = await create_rebookable_series(platform, pools=[{"key": "main", "capacity": 50}])
+        first, second = await simulation.start_process(), await simulation.start_process()
         for number, gap_s in enumerate([0, 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.6, 0.8, 1.2, 5]):
-            link = (await house.register(events[0], person(f"P{number}"))).json()["link"]
+            link = (await platform.register(events[0], person(f"P{number}"))).json()["link"]
             original = asyncio.create_task(rebook(first, link, events[1]))
             await asyncio.sleep(gap_s)
             repeated, form = await asyncio.gather(
-                rebook(second, link, events[1]), take(second, link, events[1])
+                rebook(second, link, events[1]), submit_date_change(second, link, events[1])
             )
             assert (repeated.status_code, repeated.json()) == (200, (await original).json())
             assert form.headers["location"].startswith(f"/r/{repeated.json()['link']}")
-        assert await platform.taken(events[:2]) == [0, 11]
+        assert await simulation.taken(events[:2]) == [0, 11]
 
     simulate(scenario, rules_version=rules)
 
 
 async def test_a_repeated_form_does_not_lead_to_the_next_holder():
     """The new registration has been transferred, so its link is another person's."""
-    async with a_house() as house:
-        link, _, events = await paid_ticket(house)
-        new = (await rebook(house, link, events[1])).json()["registration"]
-        assert (await house.organizer.post(f"/v1/registrations/{new}/transfer", json=BOB)).is_success
-        assert (await take(house, link, events[1])).headers["location"].startswith(f"/r/{link}")
+    async with running_platform() as platform:
+        link, _, events = await paid_ticket(platform)
+        new = (await rebook(platform, link, events[1])).json()["registration"]
+        assert (await platform.organizer.post(f"/v1/registrations/{new}/transfer", json=BOB)).is_success
+        assert (
+            (await submit_date_change(platform, link, events[1])).headers["location"].startswith(f"/r/{link}")
+        )

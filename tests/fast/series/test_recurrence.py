@@ -7,10 +7,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.support.house import a_house
-from tests.support.series.changes import moved_later
+from tests.support.platform import running_platform
+from tests.support.series.changes import change_later_dates
 from tests.support.series.rules import ZONE, random_rule, random_start, starts_of
-from tests.support.series.series import a_series, dates, settled
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.schemas.recurrence import Recurrence, parse_rule, truncate_recurrence, validate_recurrence
 from veltrix.schemas.recurrence_input import read_recurrence, written_rule
@@ -161,27 +161,31 @@ def test_cancelling_from_an_added_date_on_adds_no_dates():
 
 async def test_an_exception_holds_after_the_series_has_moved():
     """Existing exceptions still apply, and a new one may use the shifted day or time."""
-    async with a_house() as house:
-        series = await a_series(house, without=["2031-04-01T17:00:00Z"])
-        await moved_later(house, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00")
-        without = [*(await settled(house, series))["without"], "2031-04-09", "2031-04-16T18:00"]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform, without=["2031-04-01T17:00:00Z"])
+        await change_later_dates(
+            platform, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00"
+        )
+        without = [*(await wait_for_series(platform, series))["without"], "2031-04-09", "2031-04-16T18:00"]
         patch = {"rule": "FREQ=WEEKLY;COUNT=7", "without": [*without, "2031-04-30T16:00Z"]}
-        assert (await house.organizer.patch(f"/v1/series/{series}", json=patch)).is_success
-        await settled(house, series)
-        starts = [date["starts_at"] for date in await dates(house, series)]
+        assert (await platform.organizer.patch(f"/v1/series/{series}", json=patch)).is_success
+        await wait_for_series(platform, series)
+        starts = [date["starts_at"] for date in await dates(platform, series)]
         assert starts == [FIRST, "2031-03-26T18:00", "2031-04-23T18:00"]
 
 
 @pytest.mark.parametrize("is_booked", [False, True])
 async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
     """The event is deleted, or closed if it has registrations."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         ends = (datetime.fromisoformat(FIRST) + timedelta(hours=2)).isoformat()
-        event = await house.open_event(starts_at=FIRST, ends_at=ends)
+        event = await platform.open_event(starts_at=FIRST, ends_at=ends)
         if is_booked:
-            await house.register(event)
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST[:10]])
-        listed = [(date["status"], date["taken"], date["extra"]) for date in await dates(house, series)]
+            await platform.register(event)
+        series = await create_weekly_series(
+            platform, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST[:10]]
+        )
+        listed = [(date["status"], date["taken"], date["extra"]) for date in await dates(platform, series)]
         assert listed == [("closed", 1, True)] * is_booked + [("open", 0, False)] * 2
 
 
@@ -189,13 +193,13 @@ async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
 async def test_new_kinds_of_rules_wait_for_the_upgrade(monkeypatch, rules_version, is_accepted):
     """Release 0.7.0 would not create their dates, and might delete them."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30)
-    async with a_house(rules_version=rules_version) as house:
-        series = await a_series(house, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")
+    async with running_platform(rules_version=rules_version) as platform:
+        series = await create_weekly_series(platform, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")
         for rule in ("YEARLY;BYMONTH=3", "MONTHLY;INTERVAL=12", "MONTHLY;BYMONTHDAY=28,29;BYSETPOS=-1"):
             body = {"rule": f"FREQ={rule};COUNT=2"}
-            changed = await house.organizer.patch(f"/v1/series/{series}", json=body)
-            created = await house.organizer.post(
-                "/v1/series", json=body | {"event": await house.open_event()}
+            changed = await platform.organizer.patch(f"/v1/series/{series}", json=body)
+            created = await platform.organizer.post(
+                "/v1/series", json=body | {"event": await platform.open_event()}
             )
             for response in (changed, created):
                 assert (response.is_success, "upgrade_in" in response.text) == (is_accepted, not is_accepted)

@@ -10,9 +10,9 @@ import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person
 from tests.support.payments.shop import eventually
-from tests.support.series.series import TUESDAYS, a_series, dates, settled
+from tests.support.platform import person, running_platform
+from tests.support.series.series import TUESDAYS, create_weekly_series, dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.schemas.recurrence import Recurrence, expand_recurrence, validate_recurrence
@@ -24,7 +24,7 @@ from veltrix.web.problems import Problem
 ZONE = "Europe/Berlin"
 
 
-def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **options):
+def expand_rule(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **options):
     """Return the start times of a recurrence rule as strings."""
     calendar = Recurrence(starts, rule, **options)
     assert list(validate_recurrence(calendar, ZONE)) == []
@@ -49,7 +49,7 @@ def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **options):
 )
 def test_rules_give_local_times(rule, expected):
     """An end without a time includes its day, and one in UTC is converted. Summer time begins on 30 March."""
-    assert when(rule) == expected
+    assert expand_rule(rule) == expected
 
 
 @pytest.mark.parametrize(
@@ -58,16 +58,18 @@ def test_rules_give_local_times(rule, expected):
 )
 async def test_a_time_that_summer_time_skips_is_an_hour_later(starts, ends, expected):
     """The generated date does not count as manually edited."""
-    async with a_house() as house:
-        event = await house.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
-        _, night, after = await dates(house, await a_series(house, event=event, rule="FREQ=DAILY;COUNT=3"))
-        created = (await house.organizer.get(f"/v1/events/{night['event']}")).json()
+    async with running_platform() as platform:
+        event = await platform.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
+        _, night, after = await dates(
+            platform, await create_weekly_series(platform, event=event, rule="FREQ=DAILY;COUNT=3")
+        )
+        created = (await platform.organizer.get(f"/v1/events/{night['event']}")).json()
         assert (created["starts_at"][11:], created["ends_at"][11:]) == expected
         assert (night["by_hand"], after["starts_at"]) == (False, f"2031-03-31T{starts}")
 
 
 def test_extra_dates_are_added_and_excluded_days_or_times_are_removed():
-    occurrences = when(
+    occurrences = expand_rule(
         TUESDAYS,
         further=("2031-03-23T15:00", "2031-03-23T19:00"),
         without=("2031-03-25", "2031-03-23T19:00", "2031-04-01"),
@@ -76,8 +78,8 @@ def test_extra_dates_are_added_and_excluded_days_or_times_are_removed():
 
 
 def test_endless_series_expands_only_the_next_months():
-    assert when("FREQ=MONTHLY", after="2031-03-01T00:00")[-1] == "06-18 19:00"
-    assert when("FREQ=MONTHLY", after="2031-09-01T00:00") == [
+    assert expand_rule("FREQ=MONTHLY", after="2031-03-01T00:00")[-1] == "06-18 19:00"
+    assert expand_rule("FREQ=MONTHLY", after="2031-09-01T00:00") == [
         "09-18 19:00",
         "10-18 19:00",
         "11-18 19:00",
@@ -116,42 +118,43 @@ def test_invalid_or_unsatisfiable_rule_is_rejected(rule):
 
 
 async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capacity():
-    async with a_house() as house:
-        series = await a_series(house, without=["2031-04-08"])
-        occurrences = await dates(house, series)
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform, without=["2031-04-08"])
+        occurrences = await dates(platform, series)
         days = ("03-18", "03-25", "04-01", "04-15", "04-22")
         assert [item["starts_at"] for item in occurrences] == [f"2031-{day}T19:00" for day in days]
         assert {(item["status"], item["free"], item["by_hand"], item["extra"]) for item in occurrences} == {
             ("open", 3, False, False)
         }
-        event = (await house.organizer.get(f"/v1/events/{occurrences[2]['event']}")).json()
+        event = (await platform.organizer.get(f"/v1/events/{occurrences[2]['event']}")).json()
         assert (event["slug"], event["start_time"]) == ("pottery-2031-04-01", "2031-04-01T19:00:00+02:00")
         assert event["windows"][0]["closes_at"] == "2031-04-01T15:00:00.000Z"
         assert event["series"] == series
-        first = (await house.organizer.get(f"/v1/events/{occurrences[0]['event']}")).json()
+        first = (await platform.organizer.get(f"/v1/events/{occurrences[0]['event']}")).json()
         assert (first["slug"], first["series"]) == ("pottery", series)
-        assert (await house.register(occurrences[2]["event"], person("Ada"))).status_code == 201
-        assert [item["taken"] for item in await dates(house, series)] == [0, 0, 1, 0, 0]
-        view = (await house.organizer.get(f"/v1/series/{series}")).json()
+        assert (await platform.register(occurrences[2]["event"], person("Ada"))).status_code == 201
+        assert [item["taken"] for item in await dates(platform, series)] == [0, 0, 1, 0, 0]
+        view = (await platform.organizer.get(f"/v1/series/{series}")).json()
         assert (view["coming"], view["next_at"], view["open"]) == (5, "2031-03-18T19:00", True)
-        between = await dates(house, series, **{"from": "2031-04-01", "to": "2031-04-15"})
+        between = await dates(platform, series, **{"from": "2031-04-01", "to": "2031-04-15"})
         assert [item["starts_at"] for item in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
 
 
 async def test_series_creation_is_idempotent_and_an_event_has_only_one_series():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00"
         )
         body, key = {"event": event, "rule": TUESDAYS}, {"idempotency-key": "one-and-the-same"}
         created = [
-            (await house.organizer.post("/v1/series", json=body, headers=key)).json()["id"] for _ in range(2)
+            (await platform.organizer.post("/v1/series", json=body, headers=key)).json()["id"]
+            for _ in range(2)
         ]
-        await settled(house, created[0])
+        await wait_for_series(platform, created[0])
         assert created[0] == created[1]
-        again = await house.organizer.post("/v1/series", json=body)
+        again = await platform.organizer.post("/v1/series", json=body)
         assert (again.status_code, again.json()["errors"][0]["field"]) == (422, "/event")
-        assert len((await house.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
+        assert len((await platform.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
 
 
 async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monkeypatch):
@@ -159,10 +162,10 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
     monkeypatch.setattr(limits, "SERIES_CHUNK", 3)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
-    async with a_house() as house:
+    async with running_platform() as platform:
         requests, original_send, failed_requests = (
-            house.service.features.series.generator._requests,
-            house.service.features.series.generator._requests.send,
+            platform.service.features.series.generator._requests,
+            platform.service.features.series.generator._requests.send,
             set(),
         )
 
@@ -174,48 +177,48 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
             return response
 
         monkeypatch.setattr(requests, "send", send_then_fail_once)
-        series = await a_series(house)
-        occurrences = await dates(house, series)
+        series = await create_weekly_series(platform)
+        occurrences = await dates(platform, series)
         assert len(failed_requests) == 11, "one event was linked, five were created and opened"
         assert [item["status"] for item in occurrences] == ["open"] * 6
-        assert len((await house.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
+        assert len((await platform.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
 
 
 async def test_concurrent_generator_runs_extend_an_endless_series_once():
-    async with a_house() as house:
-        series = await a_series(house, rule="FREQ=MONTHLY", event=await house.open_event(
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform, rule="FREQ=MONTHLY", event=await platform.open_event(
             slug="meetup", starts_at="2031-01-01T10:00", ends_at="2031-01-01T12:00"))  # fmt: skip
-        first = await dates(house, series)
+        first = await dates(platform, series)
         wall_clock.move_to("2031-01-15T00:00")
         await asyncio.gather(
-            house.service.features.series.generator.work.run_round(),
-            house.service.features.series.generator.work.run_round(),
+            platform.service.features.series.generator.work.run_round(),
+            platform.service.features.series.generator.work.run_round(),
         )
-        await settled(house, series)
-        await house.service.features.series.generator.work.run_round()
-        await settled(house, series)
-        later = [item["starts_at"] for item in await dates(house, series)]
+        await wait_for_series(platform, series)
+        await platform.service.features.series.generator.work.run_round()
+        await wait_for_series(platform, series)
+        later = [item["starts_at"] for item in await dates(platform, series)]
         assert [item["starts_at"] for item in first] == ["2031-01-01T10:00"]
         assert later == [f"2031-0{month}-01T10:00" for month in (1, 2, 3, 4, 5)]
 
 
 async def test_excluded_date_is_deleted_unless_it_has_registrations():
-    async with a_house() as house:
-        series = await a_series(house)
-        occurrences = await dates(house, series)
-        await house.register(occurrences[1]["event"])
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        occurrences = await dates(platform, series)
+        await platform.register(occurrences[1]["event"])
         patch = {"without": ["2031-03-25", "2031-04-01"], "dates": ["2031-03-30T11:00"]}
-        changed = await house.organizer.patch(f"/v1/series/{series}", json=patch)
+        changed = await platform.organizer.patch(f"/v1/series/{series}", json=patch)
         assert changed.status_code == 200, changed.text
-        await settled(house, series)
-        remaining = await dates(house, series)
+        await wait_for_series(platform, series)
+        remaining = await dates(platform, series)
         days = ["03-18", "03-25", "03-30", "04-08", "04-15", "04-22"]
         assert [item["starts_at"][5:10] for item in remaining] == days
         assert [item["starts_at"][5:10] for item in remaining if item["extra"]] == ["03-25"]
-        assert (await house.organizer.get(f"/v1/events/{occurrences[2]['event']}")).status_code == 404
-        await house.organizer.patch(f"/v1/series/{series}", json={"without": []})
-        await settled(house, series)
-        assert "2031-04-01T19:00" in [item["starts_at"] for item in await dates(house, series)]
+        assert (await platform.organizer.get(f"/v1/events/{occurrences[2]['event']}")).status_code == 404
+        await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
+        await wait_for_series(platform, series)
+        assert "2031-04-01T19:00" in [item["starts_at"] for item in await dates(platform, series)]
 
 
 @pytest.mark.parametrize("second", [0, 1, 30, 59, 60, 3600])
@@ -227,17 +230,17 @@ def test_a_date_that_has_begun_is_still_in_the_calendar(second):
 
 
 async def test_series_is_hidden_from_other_organizers():
-    async with a_house() as house:
-        series = await a_series(house)
-        other = house.client(await house.new_key("write", organizer="other"))
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        other = platform.client(await platform.new_key("write", organizer="other"))
         assert (await other.get("/v1/series")).json()["items"] == []
         for path in ("", "/dates"):
             assert (await other.get(f"/v1/series/{series}{path}")).json()["type"].endswith("unknown_series")
         assert (await other.delete(f"/v1/series/{series}")).status_code == 404
-        event = (await dates(house, series))[0]["event"]
+        event = (await dates(platform, series))[0]["event"]
         assert (await other.post("/v1/series", json={"event": event})).status_code == 404
-        assert (await house.organizer.delete(f"/v1/series/{series}")).status_code == 204
-        assert (await house.organizer.get(f"/v1/events/{event}")).status_code == 200
+        assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
+        assert (await platform.organizer.get(f"/v1/events/{event}")).status_code == 200
 
 
 @pytest.mark.parametrize(
@@ -251,12 +254,12 @@ async def test_series_is_hidden_from_other_organizers():
     ],
 )
 async def test_invalid_series_body_returns_422_naming_the_field(body, field):
-    async with a_house() as house:
-        series = await a_series(house)
-        event = await house.open_event()
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        event = await platform.open_event()
         for response in (
-            await house.organizer.post("/v1/series", json={"event": event} | body),
-            await house.organizer.patch(f"/v1/series/{series}", json=body),
+            await platform.organizer.post("/v1/series", json={"event": event} | body),
+            await platform.organizer.patch(f"/v1/series/{series}", json=body),
         ):
             assert (response.status_code, response.json()["errors"][0]["field"]) == (422, field)
 
@@ -282,20 +285,22 @@ def test_recurrence_is_described_in_english_and_german(rule, expected):
 
 
 async def test_series_export_has_the_attendees_and_questions_of_all_dates():
-    async with a_house() as house:
-        event = await house.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
-        series = await a_series(house, event=event)
-        await settled(house, series)
-        occurrences = [item["event"] for item in await dates(house, series)]
+    async with running_platform() as platform:
+        event = await platform.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+        series = await create_weekly_series(platform, event=event)
+        await wait_for_series(platform, series)
+        occurrences = [item["event"] for item in await dates(platform, series)]
         size = {"key": "size", "label": "Size", "kind": "text"}
         patch = {"form": {"version": 2, "questions": [size]}}
-        changed = await house.organizer.patch(f"/v1/events/{occurrences[1]}", json=patch)
+        changed = await platform.organizer.patch(f"/v1/events/{occurrences[1]}", json=patch)
         assert changed.status_code == 200, changed.text
         late = person("Bo") | {"answers": {"size": "XL"}}
-        booked = await house.register(occurrences[1], late)
+        booked = await platform.register(occurrences[1], late)
         assert booked.status_code == 201, booked.text
-        assert (await house.register(occurrences[0], person("Ada"))).status_code == 201
-        response = await house.organizer.get(f"/v1/series/{series}/export", headers={"accept-language": "de"})
+        assert (await platform.register(occurrences[0], person("Ada"))).status_code == 201
+        response = await platform.organizer.get(
+            f"/v1/series/{series}/export", headers={"accept-language": "de"}
+        )
         assert response.status_code == 200, response.text
         rows = CalamineWorkbook.from_filelike(io.BytesIO(response.content)).get_sheet_by_index(0).to_python()
         heading = rows[0]
@@ -304,37 +309,37 @@ async def test_series_export_has_the_attendees_and_questions_of_all_dates():
             (18, "Ada", ""),
             (25, "Bo", "XL"),
         ]
-        assert (await house.organizer.post(f"/v1/events/{occurrences[0]}/cancel")).is_success
-        response = await house.organizer.get(f"/v1/series/{series}/export")
+        assert (await platform.organizer.post(f"/v1/events/{occurrences[0]}/cancel")).is_success
+        response = await platform.organizer.get(f"/v1/series/{series}/export")
         rows = CalamineWorkbook.from_filelike(io.BytesIO(response.content)).get_sheet_by_index(0).to_python()
         assert [row[heading.index("Status")] for row in rows[1:]] == [
             "Cancelled by the organizer",
             "Confirmed",
         ]
-        assert (await house.organizer.get(f"/v1/series/{series}/export?by=x")).status_code == 400
+        assert (await platform.organizer.get(f"/v1/series/{series}/export?by=x")).status_code == 400
 
 
 async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time():
-    async with a_house() as house:
-        event = await house.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+    async with running_platform() as platform:
+        event = await platform.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         words = {"en": {"subject": "Bring an apron", "text": "See you soon."}}
         for send in (
             {"when": "before_start", "hours": 48},
             {"when": "at", "time": "2031-03-17T09:00:00+01:00"},
         ):
-            scheduled = await house.organizer.post(
+            scheduled = await platform.organizer.post(
                 f"/v1/events/{event}/messages", json={"texts": words, "send": send}
             )
             assert scheduled.status_code == 201, scheduled.text
-        created = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS})
+        created = await platform.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS})
         series = created.json()["id"]
 
         async def all_generated():
-            return not (await house.organizer.get(f"/v1/series/{series}")).json()["unmade"]
+            return not (await platform.organizer.get(f"/v1/series/{series}")).json()["unmade"]
 
         await eventually(all_generated)
-        third = (await dates(house, series))[2]
-        listed = (await house.organizer.get(f"/v1/events/{third['event']}/messages")).json()["items"]
+        third = (await dates(platform, series))[2]
+        listed = (await platform.organizer.get(f"/v1/events/{third['event']}/messages")).json()["items"]
         sent = sorted((item["send"]["when"], item["send"].get("time")) for item in listed)
         assert sent == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
         assert {item["texts"]["en"]["subject"] for item in listed} == {"Bring an apron"}
@@ -342,13 +347,13 @@ async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time
 
 async def test_series_check_is_scheduled_for_the_low_attendance_warning():
     """The check then repeats, because people may cancel. Moving a date makes the check due immediately."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         series, generator = (
-            await a_series(house, warn={"people": 1, "days": 3}),
-            house.service.features.series.generator,
+            await create_weekly_series(platform, warn={"people": 1, "days": 3}),
+            platform.service.features.series.generator,
         )
-        first = (await dates(house, series))[0]["event"]
-        await house.register(first)
+        first = (await dates(platform, series))[0]["event"]
+        await platform.register(first)
 
         async def next_check_ms(now_ms):
             wall_clock.freeze(now_ms)
@@ -361,7 +366,7 @@ async def test_series_check_is_scheduled_for_the_low_attendance_warning():
         wall_clock.move_to(today_ms)
         wall_clock.resume()
         assert (
-            await house.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
+            await platform.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
         ).is_success
         assert (await generator.store.find("acme", series)).document.due_ms <= wall_clock.now_ms()
 

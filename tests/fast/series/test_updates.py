@@ -9,14 +9,14 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house, notices_of, person, strong_key
-from tests.support.payments.shop import a_shop, eventually, noticed
-from tests.support.payments.shop import begun as begun_payment
+from tests.support.payments.shop import eventually, online_shop, send_payment_webhook
+from tests.support.payments.shop import start_online_payment as begun_payment
+from tests.support.platform import notices_of, person, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.changes import letters, moved_later
+from tests.support.series.changes import change_later_dates, series_mails
 from tests.support.series.date_changes import registration
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series, dates, settled
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, fan_out
 from veltrix.series.occurrence_generator import OccurrenceGenerator
@@ -25,120 +25,124 @@ from veltrix.web.problems import Problem
 
 
 async def test_update_applies_to_later_and_future_dates_with_one_mail_per_person():
-    async with a_house() as house:
-        series = await a_series(house)
-        occurrences = await dates(house, series)
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        occurrences = await dates(platform, series)
         for index, name in ((0, "Ada"), (2, "Ada"), (3, "Ada"), (4, "Bo")):
-            assert (await house.register(occurrences[index]["event"], person(name))).status_code == 201
+            assert (await platform.register(occurrences[index]["event"], person(name))).status_code == 201
         begins, ends = "2031-04-01T18:00", "2031-04-01T20:30"
-        preview = await moved_later(house, series, 2, starts_at=begins, ends_at=ends, venue="Quay 12")
+        preview = await change_later_dates(
+            platform, series, 2, starts_at=begins, ends_at=ends, venue="Quay 12"
+        )
         assert (sorted(preview["fields"]), preview["mails"]) == (["ends_at", "starts_at", "venue"], True)
         assert [item["event"] for item in preview["dates"]] == [item["event"] for item in occurrences[3:]]
-        updated = await dates(house, series)
+        updated = await dates(platform, series)
         assert [item["starts_at"][11:] for item in updated] == ["19:00", "19:00", *["18:00"] * 4]
         assert not any(item["by_hand"] for item in updated)
-        last = (await house.organizer.get(f"/v1/events/{occurrences[5]['event']}")).json()
+        last = (await platform.organizer.get(f"/v1/events/{occurrences[5]['event']}")).json()
         assert (last["ends_at"], last["venue"]["values"]["en"]) == ("2031-04-22T20:30", "Quay 12")
-        sent_mails = letters(house)
+        sent_mails = series_mails(platform)
         assert sorted(to for to, *_ in sent_mails) == ["ada@example.org", "bo@example.org"]
         (ada,) = (text for to, _, text in sent_mails if to == "ada@example.org")
         assert ada.count("/r/r1") == 1, "the first changed date has a separate mail"
-        await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-05-06T19:00"]})
-        await settled(house, series)
-        assert (await dates(house, series))[-1]["starts_at"] == "2031-05-06T18:00"
+        await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-05-06T19:00"]})
+        await wait_for_series(platform, series)
+        assert (await dates(platform, series))[-1]["starts_at"] == "2031-05-06T18:00"
 
 
 async def test_update_mail_offers_a_full_refund_unless_disabled():
-    async with a_house() as house:
-        event = await house.open_event(**TIMES, **PRICED)
-        series = await a_series(house, event=event)
-        occurrences = [item["event"] for item in await dates(house, series)]
+    async with running_platform() as platform:
+        event = await platform.open_event(**TIMES, **PRICED)
+        series = await create_weekly_series(platform, event=event)
+        occurrences = [item["event"] for item in await dates(platform, series)]
         for index in (1, 2):
-            assert (await house.register(occurrences[index], person("Ada"))).status_code == 201
+            assert (await platform.register(occurrences[index], person("Ada"))).status_code == 201
         offers = (("Quay 12", {"full_refund_until": None}, 0), ("Quay 13", {}, 2))
         for venue, options, offered in offers:
             body = {"event": occurrences[1], "patch": {"venue": venue} | options}
-            before = len(letters(house))
-            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
-            await settled(house, series)
-            ((_, subject, text),) = letters(house)[before:]
+            before = len(series_mails(platform))
+            assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+            await wait_for_series(platform, series)
+            ((_, subject, text),) = series_mails(platform)[before:]
             assert subject.startswith(f"New place: {venue} – ")
             assert text.count("cancel for a full refund") == offered, venue
 
 
 async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the_patch():
-    async with a_house() as house:
-        series = await a_series(house)
-        occurrences = [item["event"] for item in await dates(house, series)]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        occurrences = [item["event"] for item in await dates(platform, series)]
         for index, name in ((2, "Ada"), (3, "Ada"), (2, "Bo")):
-            assert (await house.register(occurrences[index], person(name))).status_code == 201
-        await house.organizer.patch(f"/v1/events/{occurrences[2]}", json={"seats_per_registration": 2})
+            assert (await platform.register(occurrences[index], person(name))).status_code == 201
+        await platform.organizer.patch(f"/v1/events/{occurrences[2]}", json={"seats_per_registration": 2})
         body = {"event": occurrences[2], "patch": {"starts_at": "2031-04-01T18:00"}}
-        wrong = await house.organizer.post(
+        wrong = await platform.organizer.post(
             f"/v1/series/{series}/changes", json=body | {"patch": {"starts_at": "soon"}}
         )
         assert wrong.status_code == 422, wrong.text
         key, results = {"idempotency-key": strong_key()}, []
         for _ in range(2):
-            response = await house.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
+            response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
             results.append((response.status_code, response.json()["id"]))
-            await settled(house, series)
+            await wait_for_series(platform, series)
         assert results == [(201, results[0][1])] * 2
-        updated = await dates(house, series)
+        updated = await dates(platform, series)
         assert [item["starts_at"][11:] for item in updated] == ["19:00", "19:00", *["18:00"] * 4]
-        last = (await house.organizer.get(f"/v1/events/{occurrences[5]}")).json()
+        last = (await platform.organizer.get(f"/v1/events/{occurrences[5]}")).json()
         assert last["seats_per_registration"] == 10
-        link_counts = {to: text.count("/r/r1") for to, _, text in letters(house)}
+        link_counts = {to: text.count("/r/r1") for to, _, text in series_mails(platform)}
         assert link_counts == {"ada@example.org": 2, "bo@example.org": 1}
-        facts = [item.fact for item in await house.ledger.facts(0, -1, 1_000)]
+        facts = [item.fact for item in await platform.ledger.facts(0, -1, 1_000)]
         assert [fan_out(item) for item in facts if item.event == occurrences[2] and fan_out(item)] == []
 
 
 async def test_manually_edited_dates_are_updated_only_if_listed():
-    async with a_house() as house:
-        series = await a_series(house)
-        occurrences = await dates(house, series)
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        occurrences = await dates(platform, series)
         for index in (3, 4):
             other = {"venue": "The old mill"}
-            await house.organizer.patch(f"/v1/events/{occurrences[index]['event']}", json=other)
-        preview = await moved_later(house, series, 1, seats_per_registration=2)
+            await platform.organizer.patch(f"/v1/events/{occurrences[index]['event']}", json=other)
+        preview = await change_later_dates(platform, series, 1, seats_per_registration=2)
         by_hand = [item["event"] for item in preview["by_hand"]]
         assert (preview["fields"], preview["mails"]) == (["seats_per_registration"], False)
         assert by_hand == [occurrences[3]["event"], occurrences[4]["event"]]
 
         async def limits_now():
-            events = [await house.organizer.get(f"/v1/events/{item['event']}") for item in occurrences]
+            events = [await platform.organizer.get(f"/v1/events/{item['event']}") for item in occurrences]
             return [item.json()["seats_per_registration"] for item in events]
 
         assert await limits_now() == [10, 2, 2, 10, 10, 2]
-        assert letters(house) == []
+        assert series_mails(platform) == []
         body = {"event": occurrences[1]["event"], "also": by_hand[:1]}
-        again = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
+        again = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
         assert again.json()["errors"][0]["field"] == "/event", "it does not differ any more"
-        await house.organizer.patch(
+        await platform.organizer.patch(
             f"/v1/events/{occurrences[1]['event']}", json={"seats_per_registration": 3}
         )
-        response = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
+        response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
         assert response.status_code == 201, response.text
-        await settled(house, series)
+        await wait_for_series(platform, series)
         assert await limits_now() == [10, 3, 3, 3, 10, 3]
-        assert [item["by_hand"] for item in await dates(house, series)] == [False] * 3 + [True] * 2 + [False]
+        assert [item["by_hand"] for item in await dates(platform, series)] == [False] * 3 + [True] * 2 + [
+            False
+        ]
 
 
 async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
-    async with a_house() as house:
-        series = await a_series(house)
-        occurrences = await dates(house, series)
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        occurrences = await dates(platform, series)
         for index in (1, 3, 4):
-            await house.register(occurrences[index]["event"], person("Ada"))
+            await platform.register(occurrences[index]["event"], person("Ada"))
         body = {"event": occurrences[3]["event"], "what": "cancel"}
-        response = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
+        response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
         assert response.status_code == 201, response.text
-        await settled(house, series)
-        updated = await dates(house, series)
+        await wait_for_series(platform, series)
+        updated = await dates(platform, series)
         assert [item["status"] for item in updated] == ["open"] * 3 + ["cancelled"] * 3
         assert not any(item["extra"] for item in updated)
-        ((_, subject, text),) = letters(house)
+        ((_, subject, text),) = series_mails(platform)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
         assert ("a refund of what you paid" in " ".join(text.split()), "give your ticket" in text) == (
             True,
@@ -157,59 +161,62 @@ async def test_cancelling_later_dates_refunds_online_payments_without_extra_mail
         await cancel(self, running, date, cancelled=cancelled)
 
     monkeypatch.setattr(SeriesUpdates, "_cancel", cancel_then_fail_once)
-    async with a_shop(**TIMES) as (house, provider, event):
-        series = await a_series(house, event=event)
-        events = [item["event"] for item in await dates(house, series)][3:]
-        created = (await book(house, booking(events))).json()
-        payment = await begun_payment(house, created["dates"][0]["link"])
+    async with online_shop(**TIMES) as (platform, provider, event):
+        series = await create_weekly_series(platform, event=event)
+        events = [item["event"] for item in await dates(platform, series)][3:]
+        created = (await book(platform, booking(events))).json()
+        payment = await begun_payment(platform, created["dates"][0]["link"])
         assert provider.pay(payment["id"])
-        await noticed(house, payment["id"])
+        await send_payment_webhook(platform, payment["id"])
 
         async def confirmed():
-            return [subject for _, subject, _ in letters(house) if "3 dates" in subject]
+            return [subject for _, subject, _ in series_mails(platform) if "3 dates" in subject]
 
         await eventually(confirmed)
         body = {"event": events[0], "what": "cancel", "refund": True}
-        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
-        await settled(house, series)
+        assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
+        await wait_for_series(platform, series)
 
         async def is_refunded():
-            registrations = [await registration(house, item["link"]) for item in created["dates"]]
+            registrations = [await registration(platform, item["link"]) for item in created["dates"]]
             return not any(item["payment"]["paid_minor"] for item in registrations)
 
         await eventually(is_refunded)
-        facts = await house.ledger.facts(0, 0, 1000)
+        facts = await platform.ledger.facts(0, 0, 1000)
         assert NoticeKind.REFUNDED not in {notice.kind for item in facts for notice in addressees(item.fact)}
-        text = " ".join(letters(house)[-1][2].split())
+        text = " ".join(series_mails(platform)[-1][2].split())
         assert "What you paid will be refunded, unless your bank has already reversed it" in text
 
 
 async def test_cancelling_later_dates_marks_cash_as_owed_without_extra_mails():
-    async with a_house() as house:
-        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED))
-        events = [item["event"] for item in await dates(house, series)][3:]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform, event=await platform.open_event(**TIMES, **PRICED))
+        events = [item["event"] for item in await dates(platform, series)][3:]
         links = [
-            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"]
+            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
-        first = (await registration(house, links[0]))["id"]
-        await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 7500})
+        first = (await registration(platform, links[0]))["id"]
+        await platform.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 7500}
+        )
         body = {"event": events[0], "what": "cancel", "refund": True}
-        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
-        await settled(house, series)
-        assert [(await registration(house, item))["payment"]["due_minor"] for item in links] == [-2500] * 3
-        assert NoticeKind.REFUND_OWED not in await notices_of(house)
-        assert not any(fan_out(item.fact) for item in await house.ledger.facts(0, 0, 1000))
+        assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
+        await wait_for_series(platform, series)
+        assert [(await registration(platform, item))["payment"]["due_minor"] for item in links] == [-2500] * 3
+        assert NoticeKind.REFUND_OWED not in await notices_of(platform)
+        assert not any(fan_out(item.fact) for item in await platform.ledger.facts(0, 0, 1000))
 
 
 async def test_rescheduled_date_records_its_previous_start():
-    async with a_house() as house:
-        series = await a_series(house)
-        event = (await dates(house, series))[1]["event"]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        event = (await dates(platform, series))[1]["event"]
 
         async def moved_from(**changes):
-            changed = await house.organizer.patch(f"/v1/events/{event}", json=changes)
+            changed = await platform.organizer.patch(f"/v1/events/{event}", json=changes)
             assert changed.status_code == 200, changed.text
-            return (await house.ledger.event(event)).event.spec.series.moved_from
+            return (await platform.ledger.event(event)).event.spec.series.moved_from
 
         assert await moved_from(venue="Quay 12") is None
         assert await moved_from(starts_at="2031-03-25T18:00") == "2031-03-25T19:00"
@@ -218,18 +225,18 @@ async def test_rescheduled_date_records_its_previous_start():
 
 
 async def test_new_join_link_is_not_mailed_to_the_waitlist():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(**TIMES, pools=[{"key": "main", "capacity": 1}])
-        series = await a_series(house, event=event)
-        second = (await dates(house, series))[1]["event"]
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(**TIMES, pools=[{"key": "main", "capacity": 1}])
+        series = await create_weekly_series(platform, event=event)
+        second = (await dates(platform, series))[1]["event"]
         for name in "Ada", "Bo":
-            assert (await house.register(second, person(name))).is_success
-        before = len(letters(house))
+            assert (await platform.register(second, person(name))).is_success
+        before = len(series_mails(platform))
         body = {"event": second, "patch": {"join_url": "https://meet.example.org/new"}}
-        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
-        await settled(house, series)
-        ((to, subject, text),) = letters(house)[before:]
+        assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await wait_for_series(platform, series)
+        ((to, subject, text),) = series_mails(platform)[before:]
         assert (to, subject.partition(":")[0]) == ("ada@example.org", "New link to join")
         assert "meet.example.org/new" in text
 
@@ -243,36 +250,36 @@ async def test_changes_in_quick_succession_reach_every_date(monkeypatch, delay_s
         await asyncio.sleep(delay_s)
         return await save(*arguments)
 
-    async with a_house() as house:
-        series = await a_series(house)
-        first = (await dates(house, series))[0]["event"]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        first = (await dates(platform, series))[0]["event"]
         monkeypatch.setattr(OccurrenceGenerator, "update_occurrence", save_slowly)
         for patch in ({"seats_per_registration": 2}, {"seats_per_registration": 3}, {"venue": "Quay 12"}):
             body = {"event": first, "patch": patch, "merge": True}
-            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+            assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
             await asyncio.sleep(delay_s / 2)
         await asyncio.sleep(20 * delay_s)
-        await settled(house, series)
-        for date in await dates(house, series):
-            event = (await house.organizer.get(f"/v1/events/{date['event']}")).json()
+        await wait_for_series(platform, series)
+        for date in await dates(platform, series):
+            event = (await platform.organizer.get(f"/v1/events/{date['event']}")).json()
             assert not date["by_hand"]
             assert (event["seats_per_registration"], event["venue"]["values"]["en"]) == (3, "Quay 12")
 
 
 async def test_later_dates_are_selected_by_actual_start_after_a_postponement():
-    async with a_house() as house:
-        series = await a_series(house)
-        first, second, *_, last = [date["event"] for date in await dates(house, series)]
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform)
+        first, second, *_, last = [date["event"] for date in await dates(platform, series)]
         times = {"starts_at": "2031-04-16T19:00", "ends_at": "2031-04-16T21:00"}
-        assert (await house.organizer.patch(f"/v1/events/{first}", json=times)).is_success
+        assert (await platform.organizer.patch(f"/v1/events/{first}", json=times)).is_success
         for body in (
             {"event": second, "patch": {"seats_per_registration": 2}, "merge": True},
             {"event": first, "what": "cancel"},
         ):
-            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
-            await settled(house, series)
-        assert (await house.organizer.get(f"/v1/events/{last}")).json()["status"] == "cancelled"
-        assert (await house.organizer.patch(f"/v1/series/{series}", json={})).is_success
-        await settled(house, series)
-        assert [date["status"] for date in await dates(house, series)] == ["open"] * 4 + ["cancelled"]
-        assert (await house.organizer.get(f"/v1/events/{first}")).json()["seats_per_registration"] == 2
+            assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+            await wait_for_series(platform, series)
+        assert (await platform.organizer.get(f"/v1/events/{last}")).json()["status"] == "cancelled"
+        assert (await platform.organizer.patch(f"/v1/series/{series}", json={})).is_success
+        await wait_for_series(platform, series)
+        assert [date["status"] for date in await dates(platform, series)] == ["open"] * 4 + ["cancelled"]
+        assert (await platform.organizer.get(f"/v1/events/{first}")).json()["seats_per_registration"] == 2

@@ -1,7 +1,7 @@
 """Background work does not stop silently."""
 
-from tests.support.house import a_house
 from tests.support.payments.shop import eventually
+from tests.support.platform import running_platform
 from veltrix.observability.logging import captured
 from veltrix.server.work_monitor import WorkMonitor
 
@@ -13,10 +13,10 @@ async def test_crashed_background_task_is_logged_and_reported_while_the_process_
 
     monkeypatch.setattr(WorkMonitor, "run", fail)
     with captured() as lines:
-        async with a_house() as house:
+        async with running_platform() as platform:
 
             async def problems():
-                return (await house.public.get("/readyz")).raise_for_status().json().get("problems")
+                return (await platform.public.get("/readyz")).raise_for_status().json().get("problems")
 
             (problem,) = await eventually(problems)
     assert problem["problem"] == "background work has stopped: registration/monitor"

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person, strong_key
+from tests.support.console.browsing import running_console
+from tests.support.platform import person, strong_key
 
 
 async def test_content_type_is_ignored_when_an_optional_body_is_absent():
     """Some clients, such as aiohttp, send a Content-Type even without a body."""
     results = []
-    async with a_console() as (house, _, _browser):
-        house.organizer = house.client(await house.new_key("admin", "write", "door"))
-        paths = (await house.public.get("/openapi.json")).json()["paths"]
+    async with running_console() as (platform, _, _browser):
+        platform.organizer = platform.client(await platform.new_key("admin", "write", "door"))
+        paths = (await platform.public.get("/openapi.json")).json()["paths"]
         for path, methods in paths.items():
             for method, operation in methods.items():
                 if method == "get" or operation.get("requestBody", {}).get("required"):
                     continue
-                event = await house.open_event(holds={"ttl_s": 60})
-                link = (await house.register(event, person())).json()["link"]
+                event = await platform.open_event(holds={"ttl_s": 60})
+                link = (await platform.register(event, person())).json()["link"]
                 known = {"event": event, "link": link, "ref": link, "registration": link}
                 url = re.sub(r"\{(\w+)\}", lambda name, known=known: known.get(name[1], "x"), path)
                 headers = {"content-type": "application/octet-stream", "idempotency-key": strong_key()}
-                response = await house.organizer.request(method, url, headers=headers)
+                response = await platform.organizer.request(method, url, headers=headers)
                 results.append(f"{method} {path}: {response.status_code}")
     assert [result for result in results if result.endswith(" 415")] == []
     assert len(results) > 10, results

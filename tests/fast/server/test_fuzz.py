@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.house import EVENT, House, a_house, person
+from tests.support.platform import EVENT, Platform, person, running_platform
 from veltrix.observability.logging import ERROR, captured
 
 JSON = st.recursive(
@@ -18,34 +18,34 @@ JSON = st.recursive(
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=10), inner, max_size=4),
     max_leaves=20,
 )
-NAMES = [
+HEADER_NAMES = [
     "idempotency-key", "x-idempotency-key", "prefer", "if-match", "if-none-match", "accept-language",
     "content-type", "authorization", "traceparent", "x-forwarded-for", "last-event-id",
 ]  # fmt: skip
 HEADERS = st.dictionaries(
-    st.sampled_from(NAMES),
+    st.sampled_from(HEADER_NAMES),
     st.text(st.characters(min_codepoint=0x20, max_codepoint=0xFF), max_size=60),
     max_size=4,
 )
 
 
-class Doors:
+class FuzzTarget:
     """A platform with its own event loop, so that synchronous Hypothesis tests can share it."""
 
     def __init__(self) -> None:
         self.runner = asyncio.Runner()
-        self.house = House()
+        self.platform = Platform()
         self.paths = self.runner.run(self._open())
 
     async def _open(self) -> list[tuple[str, str]]:
-        house = self.house
-        await house.decide()
-        await house.service.start()
-        house.organizer = house.client(await house.new_key("read", "write", "check-in"))
-        event = await house.open_event(pools=[{"key": "main", "capacity": 10_000}])
-        created = (await house.register(event)).json()
+        platform = self.platform
+        await platform.decide()
+        await platform.service.start()
+        platform.organizer = platform.client(await platform.new_key("read", "write", "check-in"))
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 10_000}])
+        created = (await platform.register(event)).json()
         routes = []
-        for endpoint in house.service.app.paths.endpoints:
+        for endpoint in platform.service.app.paths.endpoints:
             path = (
                 endpoint.path.replace("{event}", event)
                 .replace("{ref}", created["link"])
@@ -54,27 +54,27 @@ class Doors:
             routes += [(method, path) for method in endpoint.operations if not path.endswith("/stream")]
         return routes
 
-    def ask(self, method: str, path: str, content: bytes = b"", headers: Any = None) -> Any:
+    def send(self, method: str, path: str, content: bytes = b"", headers: Any = None) -> Any:
         """Send a request as the organizer."""
         sent = [(name, value.encode("latin-1")) for name, value in (headers or {}).items()]
-        url = self.house.organizer.base_url.join(path)
-        request = self.house.organizer.build_request(method, url, content=content, headers=sent)
-        return self.runner.run(self.house.organizer.send(request))
+        url = self.platform.organizer.base_url.join(path)
+        request = self.platform.organizer.build_request(method, url, content=content, headers=sent)
+        return self.runner.run(self.platform.organizer.send(request))
 
     def close(self) -> None:
-        self.runner.run(self.house.service.stop())
-        self.runner.run(self.house.pause())
+        self.runner.run(self.platform.service.stop())
+        self.runner.run(self.platform.pause())
         self.runner.close()
 
 
 @pytest.fixture(scope="module")
-def doors():
-    target = Doors()
+def fuzz_target():
+    target = FuzzTarget()
     yield target
     target.close()
 
 
-def holds(response: Any) -> None:
+def assert_no_server_error(response: Any) -> None:
     """Assert that the status is below 500 or is 503, and matches the problem body if there is one."""
     assert response.status_code < 500 or response.status_code == 503
     if response.headers.get("content-type") == "application/problem+json":
@@ -83,30 +83,36 @@ def holds(response: Any) -> None:
 
 @given(data=st.data(), content=st.binary(max_size=200) | JSON.map(lambda value: json.dumps(value).encode()))
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
-def test_arbitrary_body_causes_no_server_error(doors, data, content):
-    method, path = data.draw(st.sampled_from(doors.paths))
+def test_arbitrary_body_causes_no_server_error(fuzz_target, data, content):
+    method, path = data.draw(st.sampled_from(fuzz_target.paths))
     with captured(ERROR) as errors:
-        holds(doors.ask(method, path, content, data.draw(HEADERS) | {"prefer": "wait=0"}))
+        assert_no_server_error(
+            fuzz_target.send(method, path, content, data.draw(HEADERS) | {"prefer": "wait=0"})
+        )
     assert errors == []
 
 
 @given(data=st.data(), where=st.integers(0, 10), value=JSON)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
-def test_arbitrary_value_in_a_valid_body_causes_no_server_error(doors, data, where, value):
+def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, data, where, value):
     method, path, body = data.draw(
         st.sampled_from(
             [
                 ("POST", "/v1/events", EVENT),
-                *((m, p, EVENT) for m, p in doors.paths if m == "PATCH" and "/events/" in p),
+                *((m, p, EVENT) for m, p in fuzz_target.paths if m == "PATCH" and "/events/" in p),
                 *(
                     (m, p, person("Ada", 2))
-                    for m, p in doors.paths
+                    for m, p in fuzz_target.paths
                     if p.endswith("/registrations") and m == "POST"
                 ),
-                *((m, p, {"contact": {}, "seat": 1}) for m, p in doors.paths if p.endswith("/transfer")),
+                *(
+                    (m, p, {"contact": {}, "seat": 1})
+                    for m, p in fuzz_target.paths
+                    if p.endswith("/transfer")
+                ),
                 *(
                     (m, p, {"answers": {}, "seats": []})
-                    for m, p in doors.paths
+                    for m, p in fuzz_target.paths
                     if m == "PATCH" and "/reg" in p
                 ),
             ]
@@ -125,13 +131,15 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(doors, data, whe
             break
     container[key] = value
     with captured(ERROR) as errors:
-        holds(doors.ask(method, path, json.dumps(changed).encode(), {"prefer": "wait=0"}))
+        assert_no_server_error(
+            fuzz_target.send(method, path, json.dumps(changed).encode(), {"prefer": "wait=0"})
+        )
     assert errors == []
 
 
 @given(path=st.text(max_size=40), query=st.text(max_size=40), data=st.data())
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=200)
-def test_arbitrary_path_and_query_cause_no_server_error(doors, path, query, data):
+def test_arbitrary_path_and_query_cause_no_server_error(fuzz_target, path, query, data):
     head = data.draw(
         st.sampled_from(["/", "/v1/events/", "/v1/registrations/", "/v1/decisions/", "/e/", "/r/", "/d/"])
     )
@@ -149,7 +157,7 @@ def test_arbitrary_path_and_query_cause_no_server_error(doors, path, query, data
         sent.append(message)
 
     with captured(ERROR) as errors:
-        doors.runner.run(doors.house.service.app(scope, receive, send))
+        fuzz_target.runner.run(fuzz_target.platform.service.app(scope, receive, send))
     assert errors == []
     assert 200 <= sent[0]["status"] < 500
 
@@ -158,18 +166,20 @@ def test_arbitrary_path_and_query_cause_no_server_error(doors, path, query, data
     ["name", "email", "seats", "key", "code", "form_version", "s0.category", "s0.attendee", "q.x", "seat"]
 ), st.text(max_size=30)), data=st.data())  # fmt: skip
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=100)
-def test_arbitrary_form_fields_cause_no_server_error(doors, values, data):
-    forms = [path for method, path in doors.paths if method == "POST" and path.startswith(("/e/", "/r/"))]
+def test_arbitrary_form_fields_cause_no_server_error(fuzz_target, values, data):
+    forms = [
+        path for method, path in fuzz_target.paths if method == "POST" and path.startswith(("/e/", "/r/"))
+    ]
     path = data.draw(st.sampled_from(forms))
     with captured(ERROR) as errors:
-        response = doors.runner.run(doors.house.public.post(path, data=values))
-        holds(response)
+        response = fuzz_target.runner.run(fuzz_target.platform.public.post(path, data=values))
+        assert_no_server_error(response)
     assert errors == []
 
 
 async def test_disconnect_during_the_body_logs_no_error():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         messages = [{"type": "http.request", "body": b"{", "more_body": True}, {"type": "http.disconnect"}]
 
         async def receive() -> Any:
@@ -184,14 +194,14 @@ async def test_disconnect_during_the_body_logs_no_error():
             "headers": [(b"content-type", b"application/json")], "client": ("::1", 1), "root_path": "",
         }  # fmt: skip
         with captured(ERROR) as errors:
-            await house.service.app(scope, receive, send)
+            await platform.service.app(scope, receive, send)
         assert errors == []
-        assert house.service._middleware.active == 0
+        assert platform.service._middleware.active == 0
 
 
 async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         bytes_read = 0
 
         async def chunks() -> Any:
@@ -201,7 +211,7 @@ async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
                 yield b" " * 1_000
 
         path = f"/v1/events/{event}/registrations"
-        response = await house.public.post(
+        response = await platform.public.post(
             path, content=chunks(), headers={"content-type": "application/json"}
         )
         assert response.status_code == 413
@@ -213,7 +223,7 @@ async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
             for offset in range(0, len(body_within_limit), 999):
                 yield body_within_limit[offset : offset + 999]
 
-        response = await house.public.post(
+        response = await platform.public.post(
             path, content=chunks_within_limit(), headers={"content-type": "application/json"}
         )
         assert response.status_code == 201

@@ -5,7 +5,7 @@ from urllib.parse import urldefrag, urljoin
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.app.problems.alerts import MANUAL_PAGES
 from veltrix.manual.pages import all_pages
 from veltrix.observability.problems import ProblemKind
@@ -23,9 +23,9 @@ async def test_links_and_anchors_from_manual_pages_and_alerts_resolve():
     assert "/docs/pictures/people.webp" in links
     links |= {f"/docs/{MANUAL_PAGES[kind]}" for kind in ProblemKind}
     links |= {f"/docs/runbooks.md#{alert.anchor}" for alert in alerts()}
-    async with a_house() as house:
+    async with running_platform() as platform:
         for path, anchor in (urldefrag(link) for link in sorted(links) if link.startswith("/")):
-            response = await house.public.get(path)
+            response = await platform.public.get(path)
             assert response.status_code == 200, path
             assert not anchor or f'id="{anchor}"' in response.text, (path, anchor)
 
@@ -37,21 +37,21 @@ def test_pages_have_no_inline_styles_or_scripts():
 
 @pytest.mark.parametrize("path", ["conf.py", "operators", "%2E%2E/README.md", "api/none.md"])
 async def test_files_that_are_not_manual_pages_return_404(path):
-    async with a_house() as house:
-        assert (await house.public.get(f"/docs/{path}")).status_code == 404
+    async with running_platform() as platform:
+        assert (await platform.public.get(f"/docs/{path}")).status_code == 404
 
 
 async def test_the_search_finds_sections_and_operations():
     """A section with the words in its heading comes first. Case and punctuation do not matter."""
-    async with a_house() as house:
-        page = (await house.public.get("/docs", params={"q": "Replicate, continuously?"})).text
+    async with running_platform() as platform:
+        page = (await platform.public.get("/docs", params={"q": "Replicate, continuously?"})).text
         first = next(link for link in links_of(page) if ".md#" in link)
         assert first == "/docs/operators/backup.md#replicate-continuously"
-        page = (await house.public.get("/docs", params={"q": "online payment problems"})).text
+        page = (await platform.public.get("/docs", params={"q": "online payment problems"})).text
         assert 'id="listOnlinePaymentProblems"' in page and 'id="register"' not in page
 
 
 async def test_search_without_results_says_so_and_escapes_the_query():
-    async with a_house() as house:
-        page = (await house.public.get("/docs", params={"q": '"><xyzzy>'})).text
+    async with running_platform() as platform:
+        page = (await platform.public.get("/docs", params={"q": '"><xyzzy>'})).text
         assert "No results" in page and "<xyzzy>" not in page

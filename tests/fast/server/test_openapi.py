@@ -10,8 +10,8 @@ from importlib.resources import files
 import jsonschema_rs
 import msgspec
 
-from tests.support.house import House, a_house
 from tests.support.paths import GOLDEN
+from tests.support.platform import Platform, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import SHOWN
@@ -20,22 +20,22 @@ from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
 from veltrix.server.openapi_schemas import FIELD_ENUMS, field_descriptions
 from veltrix.web.problem_codes import STATUS
 
-DESCRIPTION = House().service.app
+APP = Platform().service.app
 
 
-async def described(house):
-    response = await house.public.get("/openapi.json")
+async def fetch_openapi(platform):
+    response = await platform.public.get("/openapi.json")
     assert response.status_code == 200
     return response.json()
 
 
 async def test_every_operation_is_described():
     """Each path of the API is in the description with each of its methods, and no other is."""
-    async with a_house(deciding=False) as house:
-        described_paths = (await described(house))["paths"]
+    async with running_platform(deciding=False) as platform:
+        described_paths = (await fetch_openapi(platform))["paths"]
         served = {
             (endpoint.path, method)
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for method, operation in endpoint.operations.items()
             if operation.documented
         }
@@ -45,16 +45,16 @@ async def test_every_operation_is_described():
 
 
 async def test_every_schema_reference_resolves_and_every_schema_is_used():
-    async with a_house(deciding=False) as house:
-        text = (await house.public.get("/openapi.json")).text
+    async with running_platform(deciding=False) as platform:
+        text = (await platform.public.get("/openapi.json")).text
         named = set(re.findall(r'"#/components/schemas/(\w+)"', text))
         assert named == set(msgspec.json.decode(text)["components"]["schemas"])
 
 
 async def test_every_operation_has_a_unique_id_a_summary_and_consistent_responses():
-    async with a_house(deciding=False) as house:
+    async with running_platform(deciding=False) as platform:
         seen = set()
-        for methods in (await described(house))["paths"].values():
+        for methods in (await fetch_openapi(platform))["paths"].values():
             for operation in methods.values():
                 assert operation["operationId"] not in seen
                 seen.add(operation["operationId"])
@@ -70,7 +70,7 @@ async def test_every_operation_has_a_unique_id_a_summary_and_consistent_response
 def test_every_api_problem_code_is_documented_by_some_operation():
     operations = [
         route_operation
-        for endpoint in DESCRIPTION.paths.endpoints
+        for endpoint in APP.paths.endpoints
         for route_operation in endpoint.operations.values()
     ]
     from veltrix.server.openapi import problem_codes
@@ -94,7 +94,7 @@ def test_every_api_problem_code_is_documented_by_some_operation():
 async def test_request_examples_match_their_types():
     operations = [
         route_operation
-        for endpoint in DESCRIPTION.paths.endpoints
+        for endpoint in APP.paths.endpoints
         for route_operation in endpoint.operations.values()
     ]
     bodies = [shape for operation in operations for shape in operation.body if shape.type is not None]
@@ -105,7 +105,7 @@ async def test_request_examples_match_their_types():
 
 def test_every_success_has_a_valid_example():
     """Binary responses are exempt. `field_examples.toml` must not mention removed fields."""
-    description = House(console=ConsolePorts(MemoryMembers())).service.description
+    description = Platform(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
     used_examples, errors = set(), []
     for methods in description["paths"].values():
@@ -152,41 +152,41 @@ def test_every_success_has_a_valid_example():
 
 
 async def test_request_examples_succeed_when_sent():
-    async with a_house() as house:
+    async with running_platform() as platform:
         examples = {
             operation["operationId"]: operation["requestBody"]["content"]
-            for methods in (await described(house))["paths"].values()
+            for methods in (await fetch_openapi(platform))["paths"].values()
             for operation in methods.values()
             if "requestBody" in operation
         }
-        event = await house.organizer.post(
+        event = await platform.organizer.post(
             "/v1/events", json=examples["createEvent"]["application/json"]["example"]
         )
         path = f"/v1/events/{event.json()['id']}"
-        await house.organizer.post(f"{path}/open")
+        await platform.organizer.post(f"{path}/open")
         body = examples["register"]["application/json"]["example"]
-        created = await house.public.post(f"{path}/registrations", json=body)
+        created = await platform.public.post(f"{path}/registrations", json=body)
         assert created.status_code == 201
         for media_type in ("application/x-ndjson", "text/csv"):
             sample = examples["importRegistrations"][media_type]["example"]
-            report = await house.organizer.post(
+            report = await platform.organizer.post(
                 f"{path}/imports", content=sample, headers={"content-type": media_type}
             )
             assert '"accepted":1' in report.text
         changed = examples["changeRegistration"]["application/json"]["example"]
         link = created.json()["link"]
-        assert (await house.public.patch(f"/v1/registrations/{link}", json=changed)).status_code == 200
+        assert (await platform.public.patch(f"/v1/registrations/{link}", json=changed)).status_code == 200
         patch = examples["changeEvent"]["application/merge-patch+json"]["example"]
-        assert (await house.organizer.patch(path, json=patch)).status_code == 200
+        assert (await platform.organizer.patch(path, json=patch)).status_code == 200
 
 
 async def test_interactive_page_has_a_form_for_every_operation():
-    async with a_house(deciding=False) as house:
-        page = (await house.public.get("/docs")).text
-        for path, methods in (await described(house))["paths"].items():
+    async with running_platform(deciding=False) as platform:
+        page = (await platform.public.get("/docs")).text
+        for path, methods in (await fetch_openapi(platform))["paths"].items():
             for method, operation in methods.items():
                 assert f'id="{operation["operationId"]}"' in page
-                dialog = (await house.public.get(f"/docs?operation={operation['operationId']}")).text
+                dialog = (await platform.public.get(f"/docs?operation={operation['operationId']}")).text
                 assert f'data-method="{method.upper()}" data-path="{path}"' in dialog
 
 
@@ -196,7 +196,7 @@ RELEASED = msgspec.json.decode((GOLDEN / "api" / "names.json").read_bytes())
 
 def test_names_from_the_first_release_still_exist():
     """Generated clients depend on these names."""
-    description = House().service.description
+    description = Platform().service.description
     operations = {
         operation["operationId"]: (f"{method.upper()} {path}", operation)
         for path, methods in description["paths"].items()
@@ -215,7 +215,7 @@ def test_names_from_the_first_release_still_exist():
 
 
 def test_event_patch_schema_has_all_fields_as_optional():
-    schemas = House().service.description["components"]["schemas"]
+    schemas = Platform().service.description["components"]["schemas"]
     patch, whole = schemas["EventPatch"], schemas["EventIn"]
     assert set(patch["properties"]) == set(whole["properties"])
     assert patch["required"] == []
@@ -229,7 +229,7 @@ def test_event_patch_schema_has_all_fields_as_optional():
 
 
 def test_timestamps_have_a_format_and_statuses_are_enums():
-    schemas = House().service.description["components"]["schemas"]
+    schemas = Platform().service.description["components"]["schemas"]
     for name, schema in schemas.items():
         for field, field_schema in schema.get("properties", {}).items():
             texts = [
@@ -271,7 +271,7 @@ def test_timestamps_have_a_format_and_statuses_are_enums():
 
 def test_enum_constant_names_are_globally_unique():
     """Generated Go clients have one namespace for all enum constants."""
-    schemas = House().service.description["components"]["schemas"]
+    schemas = Platform().service.description["components"]["schemas"]
     names = [
         name.upper()
         for schema in schemas.values()
@@ -281,7 +281,7 @@ def test_enum_constant_names_are_globally_unique():
 
 
 def test_operations_declare_security_and_required_parameters():
-    paths = House().service.description["paths"]
+    paths = Platform().service.description["paths"]
     for methods in paths.values():
         for operation in methods.values():
             assert operation["security"] in ([], [{}, {"organizer": []}], [{"organizer": []}])
@@ -294,7 +294,7 @@ def test_operations_declare_security_and_required_parameters():
 
 
 def test_every_field_has_a_description_and_none_is_stale():
-    components = House(console=ConsolePorts(MemoryMembers())).service.description["components"]["schemas"]
+    components = Platform(console=ConsolePorts(MemoryMembers())).service.description["components"]["schemas"]
     fields = {
         f"{name}.{field}": field_schema
         for name, schema in components.items()

@@ -5,147 +5,149 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from veltrix.commands.settings import Settings
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Published
 
 
-class Away:
+class SwitchableLedger:
     """A ledger wrapper that records calls and can be made unavailable."""
 
     def __init__(self, ledger: Any) -> None:
         self._ledger = ledger
-        self.away = False
-        self.asked: list[str] = []
+        self.is_down = False
+        self.calls: list[str] = []
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._ledger, name)
 
         async def call(*arguments: Any, **options: Any) -> Any:
-            self.asked.append(name)
-            if self.away:
+            self.calls.append(name)
+            if self.is_down:
                 raise Unavailable("the ledger is away")
             return await method(*arguments, **options)
 
         return call
 
 
-def switch_of(house: Any) -> Away:
+def reset_ledger_spy(platform: Any) -> SwitchableLedger:
     """Return the service's ledger wrapper with its recorded calls cleared."""
-    ledger = house.service.base.ports.queries
-    ledger.asked.clear()
+    ledger = platform.service.base.ports.queries
+    ledger.calls.clear()
     return ledger
 
 
 async def test_only_cached_events_accept_registrations_while_the_ledger_is_down():
-    async with a_house(wrap_ledger=Away) as house:
-        event, other = await house.open_event(), await house.open_event()
-        assert (await house.register(event)).status_code == 201
-        ledger = switch_of(house)
-        ledger.away = True
-        base = house.service.base
+    async with running_platform(wrap_ledger=SwitchableLedger) as platform:
+        event, other = await platform.open_event(), await platform.open_event()
+        assert (await platform.register(event)).status_code == 201
+        ledger = reset_ledger_spy(platform)
+        ledger.is_down = True
+        base = platform.service.base
         base.event_cache._entries.pop(other, None)
         base.event_cache.mark_stale(0)
-        assert (await house.register(event, person("Eve"))).status_code == 201
-        refused = await house.register(other, person("Eve"))
+        assert (await platform.register(event, person("Eve"))).status_code == 201
+        refused = await platform.register(other, person("Eve"))
         assert refused.status_code == 503
         assert int(refused.headers["retry-after"]) >= 1
 
 
 async def test_stale_event_is_refreshed_once_in_the_background():
-    async with a_house(wrap_ledger=Away) as house:
-        event = await house.open_event()
-        assert (await house.register(event)).status_code == 201
-        ledger = switch_of(house)
-        event_cache = house.service.base.event_cache
+    async with running_platform(wrap_ledger=SwitchableLedger) as platform:
+        event = await platform.open_event()
+        assert (await platform.register(event)).status_code == 201
+        ledger = reset_ledger_spy(platform)
+        event_cache = platform.service.base.event_cache
         event_cache.mark_stale(0)
-        responses = await asyncio.gather(*(house.register(event, person(f"P{n}")) for n in range(20)))
+        responses = await asyncio.gather(*(platform.register(event, person(f"P{n}")) for n in range(20)))
         assert {response.status_code for response in responses} <= {201, 202, 409}
         await asyncio.gather(*event_cache._refreshing)
-        assert ledger.asked.count("event") == 1
+        assert ledger.calls.count("event") == 1
         assert not event_cache.get_cached(event).stale
 
 
 async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it():
     """A partition's new owner publishes the latest facts again."""
-    async with a_house() as house:
-        event = await house.open_event()
-        facts = await house.ledger.facts(0, 0, 100)
-        house.service._facts._apply(Published(0, facts, 2))
-        house.service._facts._apply(Published(0, facts[-1:], 2))
-        assert not house.service.base.event_cache.get_cached(event).stale
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        facts = await platform.ledger.facts(0, 0, 100)
+        platform.service._facts._apply(Published(0, facts, 2))
+        platform.service._facts._apply(Published(0, facts[-1:], 2))
+        assert not platform.service.base.event_cache.get_cached(event).stale
         later = [fact for fact in facts if fact.seq == facts[-1].seq]
         later[0].seq += 5
-        house.service._facts._apply(Published(0, later, 3))
-        assert house.service.base.event_cache._entries[event].stale
+        platform.service._facts._apply(Published(0, later, 3))
+        assert platform.service.base.event_cache._entries[event].stale
 
 
 async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
     settings = Settings(wait_default_s=10.0)
-    async with a_house(settings, wrap_ledger=Away) as house:
-        event = await house.open_event()
-        assert (await house.register(event)).status_code == 201
-        ledger = switch_of(house)
-        house.service.base.submitter.gateway._receive = lambda replies: None
-        house.replies.listen(lambda replies: None)
-        house.service._tasks[0].cancel()  # the fact feed task
-        waiting = [asyncio.create_task(house.register(event, person(f"P{n}"))) for n in range(30)]
+    async with running_platform(settings, wrap_ledger=SwitchableLedger) as platform:
+        event = await platform.open_event()
+        assert (await platform.register(event)).status_code == 201
+        ledger = reset_ledger_spy(platform)
+        platform.service.base.submitter.gateway._receive = lambda replies: None
+        platform.replies.listen(lambda replies: None)
+        platform.service._tasks[0].cancel()  # the fact feed task
+        waiting = [asyncio.create_task(platform.register(event, person(f"P{n}"))) for n in range(30)]
         responses = await asyncio.gather(*waiting)
         assert {response.status_code for response in responses} <= {201, 409}
-        assert 1 <= ledger.asked.count("head") <= 5
+        assert 1 <= ledger.calls.count("head") <= 5
 
 
-class Stale:
+class StaleLedger:
     """A ledger wrapper that finds no registrations until `barrier()` has been called."""
 
     def __init__(self, ledger: Any) -> None:
         self._ledger = ledger
-        self.passed = 0
+        self.barriers_passed = 0
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._ledger, name)
 
     async def registration(self, registration: str, **options: Any) -> Any:
-        return await self._ledger.registration(registration, **options) if self.passed else None
+        return await self._ledger.registration(registration, **options) if self.barriers_passed else None
 
     async def barrier(self) -> None:
-        self.passed += 1
+        self.barriers_passed += 1
         await asyncio.sleep(0)
 
 
 async def test_stale_read_is_retried_after_a_shared_barrier():
-    async with a_house(wrap_ledger=Stale) as house:
-        created = (await house.register(await house.open_event())).json()
-        stale = house.service.base.ports.queries
-        stale.passed = 0
-        async with house.client() as client:
+    async with running_platform(wrap_ledger=StaleLedger) as platform:
+        created = (await platform.register(await platform.open_event())).json()
+        stale = platform.service.base.ports.queries
+        stale.barriers_passed = 0
+        async with platform.client() as client:
             requests = [client.get(f"/v1/registrations/{created['link']}") for _ in range(20)]
             assert {response.status_code for response in await asyncio.gather(*requests)} == {200}
-            assert 1 <= stale.passed <= 2
+            assert 1 <= stale.barriers_passed <= 2
             assert (await client.get(f"/v1/registrations/{created['link'][:-4]}aaaa")).status_code == 404
 
 
 async def test_valid_link_to_a_missing_registration_returns_503():
     """A failover may have lost the registration, which is then recovered from the log."""
-    async with a_house() as house:
-        created = (await house.register(await house.open_event())).json()
+    async with running_platform() as platform:
+        created = (await platform.register(await platform.open_event())).json()
         registration = created["registration"]["id"]
         lost = registration[:-1] + ("0" if registration[-1] != "0" else "1")
-        response = await house.public.get(f"/v1/registrations/{house.signer.link(lost, 1)}")
+        response = await platform.public.get(f"/v1/registrations/{platform.signer.link(lost, 1)}")
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
-        forged = house.signer.link(lost, 1)[:-4] + "aaaa"
-        assert (await house.public.get(f"/v1/registrations/{forged}")).status_code == 404
+        forged = platform.signer.link(lost, 1)[:-4] + "aaaa"
+        assert (await platform.public.get(f"/v1/registrations/{forged}")).status_code == 404
 
 
 async def test_log_line_has_the_trace_id_of_the_response():
-    async with a_house(wrap_ledger=Away) as house:
-        event = await house.open_event()
-        ledger = switch_of(house)
-        ledger.away = True
+    async with running_platform(wrap_ledger=SwitchableLedger) as platform:
+        event = await platform.open_event()
+        ledger = reset_ledger_spy(platform)
+        ledger.is_down = True
         with captured() as lines:
-            responses = [await house.public.get(f"/v1/events/{event}?consistency=strong") for _ in range(2)]
+            responses = [
+                await platform.public.get(f"/v1/events/{event}?consistency=strong") for _ in range(2)
+            ]
         trace_ids = [line["trace_id"] for line in lines if line["message"] == "port_failed"]
         assert trace_ids == [response.headers["x-trace-id"] for response in responses]
         assert len(set(trace_ids)) == 2

@@ -11,10 +11,10 @@ from urllib.parse import urlencode
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.failing_database import FAULTS, FailingDatabase
-from tests.support.house import a_house, strong_key
-from tests.support.payments.shop import a_shop, begun, bought, status
+from tests.support.payments.shop import create_held_order, online_shop, start_online_payment, status
+from tests.support.platform import running_platform, strong_key
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
@@ -35,7 +35,7 @@ def database(monkeypatch):
     return FailingDatabase(monkeypatch)
 
 
-async def follow(client, path):
+async def follow_refreshes(client, path):
     """Follow redirects and refreshes, and return the final page. Fail on an error page."""
     while True:
         page = await client.get(path, follow_redirects=True)
@@ -47,7 +47,7 @@ async def follow(client, path):
         path = page.url
 
 
-def carried(page):
+def preserved_fields(page):
     fields = re.findall(r'<textarea name="(.*?)" hidden>\n(.*?)</textarea>', page.text, re.DOTALL)
     return {name: html.unescape(value) for name, value in fields}
 
@@ -58,25 +58,25 @@ async def webhook_form(sign_in):
     return owner.client, owner.hidden() | WEBHOOK
 
 
-async def webhook_count(house):
-    return len((await house.organizer.get("/v1/endpoints")).json()["items"])
+async def webhook_count(platform):
+    return len((await platform.organizer.get("/v1/endpoints")).json()["items"])
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("starts_later", [False, True])
 async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_later):
     """The process has never served the event. The ticket appears within 5 s after the recovery."""
-    async with a_house() as house:
-        await house.adopted()
-        assert (await house.organizer.put("/v1/branding", json={"name": "Acme Hall"})).is_success
+    async with running_platform() as platform:
+        await platform.adopted()
+        assert (await platform.organizer.put("/v1/branding", json={"name": "Acme Hall"})).is_success
         await asyncio.sleep(2)
-        event = await house.open_event(slug="gala")
+        event = await platform.open_event(slug="gala")
         if starts_later:
-            await house.service.stop()
-            house.service = RegistrationService(house.externals, house.service.settings)
-            await house.service.start()
-            house.organizer = house.client(house.key)
-        visitor = house.client()
+            await platform.service.stop()
+            platform.service = RegistrationService(platform.externals, platform.service.settings)
+            await platform.service.start()
+            platform.organizer = platform.client(platform.key)
+        visitor = platform.client()
         await asyncio.sleep(10)
         database.fail(fault, FAILOVER_S)
         async with asyncio.timeout(FAILOVER_S + 5):
@@ -87,30 +87,30 @@ async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_la
             assert (ordered.status_code, database.fault) == (303, fault)
             if fault != "slow":
                 assert ordered.headers["location"].startswith("/d/")
-            assert "You’re going" in (await follow(visitor, ordered.headers["location"])).text
-        assert len(await registrations(house, event)) == 1
+            assert "You’re going" in (await follow_refreshes(visitor, ordered.headers["location"])).text
+        assert len(await registrations(platform, event)) == 1
 
 
 async def test_an_event_that_was_cancelled_before_the_outage_is_not_offered(database):
     """Nobody has opened its page since the cancellation."""
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         await asyncio.sleep(2)
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
         await asyncio.sleep(2)
         database.fail("refuses", 5)
-        assert 'id="closed"' in (await house.public.get(f"/e/{event}")).text
+        assert 'id="closed"' in (await platform.public.get(f"/e/{event}")).text
 
 
 async def test_events_beyond_the_limit_get_a_waiting_page(database, monkeypatch):
     """The events that end first are preloaded."""
     monkeypatch.setattr(limits, "EVENTS_PRELOADED_MAX", 1)
-    async with a_house() as house:
-        late, soon = await house.open_event(ends_at="2031-05-01T23:00"), await house.open_event()
+    async with running_platform() as platform:
+        late, soon = await platform.open_event(ends_at="2031-05-01T23:00"), await platform.open_event()
         await asyncio.sleep(2)
         database.fail("refuses", 5)
-        assert (await house.public.get(f"/e/{soon}")).status_code == 200
-        assert "veltrix-waiting" in (await house.public.get(f"/e/{late}")).headers
+        assert (await platform.public.get(f"/e/{soon}")).status_code == 200
+        assert "veltrix-waiting" in (await platform.public.get(f"/e/{late}")).headers
 
 
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
@@ -118,10 +118,10 @@ async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fa
     """The order, the return from the provider and the console reload themselves, and count as waiting."""
     outcomes, meters = [], NoMeters()
     meters.page_sent = outcomes.append
-    async with a_console(meters=meters) as (house, _, sign_in):
+    async with running_console(meters=meters) as (platform, _, sign_in):
         client, link = (
             (await sign_in()).client,
-            (await house.register(await house.open_event())).json()["link"],
+            (await platform.register(await platform.open_event())).json()["link"],
         )
         paths = (f"/r/{link}", f"/r/{link}/paid", "/console")
         await asyncio.gather(*map(client.get, paths))
@@ -130,7 +130,7 @@ async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fa
         async with asyncio.timeout(FAILOVER_S + 5):
             await asyncio.gather(*map(client.get, paths))
             assert outcomes == ["waiting"] * 3
-            pages = await asyncio.gather(*(follow(client, path) for path in paths))
+            pages = await asyncio.gather(*(follow_refreshes(client, path) for path in paths))
         assert all("Party" in page.text for page in pages)
         assert set(outcomes) == {"waiting", "served"}
 
@@ -138,59 +138,62 @@ async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fa
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
 async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database, fault):
     """The buyer pressed the button in time. An abandoned hold expires after its extension."""
-    async with a_shop(payment={"online": {"minutes": 5}}) as (house, _, event):
-        (_, link), (abandoned, _) = await bought(house, event), await bought(house, event, "Bob")
+    async with online_shop(payment={"online": {"minutes": 5}}) as (platform, _, event):
+        (_, link), (abandoned, _) = (
+            await create_held_order(platform, event),
+            await create_held_order(platform, event, "Bob"),
+        )
         wall_clock.advance(290_000)
         database.fail(fault, FAILOVER_S)
         async with asyncio.timeout(FAILOVER_S + 5):
-            page = await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+            page = await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()})
         assert 'id="provider"' in page.text
-        assert await status(house, abandoned) == "held"
+        assert await status(platform, abandoned) == "held"
         wall_clock.advance(limits.OUTAGE_HOLD_S * 1000)
         await asyncio.sleep(1)
-        assert await status(house, abandoned) == "expired"
+        assert await status(platform, abandoned) == "expired"
 
 
 @pytest.mark.parametrize("error", [Unavailable("no leader"), OutcomeUnknown("no leader")], ids=type)
 async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
     """With an unknown outcome, every attempt reaches the log, and is decided only after the election."""
-    async with a_console() as (house, _, sign_in):
-        event, other, owner = await house.open_event(), await house.open_event(), await sign_in()
-        link = (await house.register(other)).json()["link"]
+    async with running_console() as (platform, _, sign_in):
+        event, other, owner = await platform.open_event(), await platform.open_event(), await sign_in()
+        link = (await platform.register(other)).json()["link"]
         await owner.open(f"/console/events/{other}/add")
-        order = await blank_form(house, event) | ADA
-        await house.pause()
-        house.log.fault, house.log.keeps = error, isinstance(error, OutcomeUnknown)
+        order = await blank_form(platform, event) | ADA
+        await platform.pause()
+        platform.log.fault, platform.log.keeps = error, isinstance(error, OutcomeUnknown)
         forms = asyncio.gather(
-            house.public.post(f"/e/{event}", data=order),
-            house.public.post(f"/r/{link}/cancel", data={"key": strong_key(), "sure": "yes"}),
+            platform.public.post(f"/e/{event}", data=order),
+            platform.public.post(f"/r/{link}/cancel", data={"key": strong_key(), "sure": "yes"}),
             owner.client.post(
                 owner.page.url,
                 data=owner.hidden() | ADA | {"key": "", "category": "std", "email": "b@example.org"},
             ),
         )
         await asyncio.sleep(12)
-        house.log.fault = None
-        await house.decide()
+        platform.log.fault = None
+        await platform.decide()
         assert [page.status_code for page in await asyncio.wait_for(forms, 5)] == [303] * 3
         await asyncio.sleep(2)
-        assert [row["contact"]["name"] for row in await registrations(house, event)] == ["Ada"]
-        assert [row["status"] for row in await registrations(house, other)] == ["cancelled", "confirmed"]
+        assert [row["contact"]["name"] for row in await registrations(platform, event)] == ["Ada"]
+        assert [row["status"] for row in await registrations(platform, other)] == ["cancelled", "confirmed"]
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_a_console_form_is_saved_after_a_failover(database, fault):
     """The browser only sees a slow response."""
-    async with a_console() as (house, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
         database.fail(fault, FAILOVER_S)
         page = await asyncio.wait_for(client.post("/console/webhooks", data=fields), FAILOVER_S + 5)
-        assert (page.status_code, await webhook_count(house)) == (200, 1)
+        assert (page.status_code, await webhook_count(platform)) == (200, 1)
 
 
 async def test_a_long_outage_returns_the_fields_of_our_own_forms(database):
     """Another site's form is not offered again, and an upload is repeated by the browser."""
-    async with a_console() as (house, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
         database.fault = "refuses"
         same_origin, foreign, upload = await asyncio.gather(
@@ -199,27 +202,27 @@ async def test_a_long_outage_returns_the_fields_of_our_own_forms(database):
             client.post("/console/branding?lang=de", files={"logo": b"x" * 300_000}),
         )
         database.fault = ""
-        assert (same_origin.headers["veltrix-waiting"], carried(same_origin)) == ("1", fields)
-        assert (foreign.status_code, carried(foreign)) == (503, {})
+        assert (same_origin.headers["veltrix-waiting"], preserved_fields(same_origin)) == ("1", fields)
+        assert (foreign.status_code, preserved_fields(foreign)) == (503, {})
         assert (upload.status_code, upload.headers["location"]) == (307, "/console/branding?lang=de")
-        assert await webhook_count(house) == 0
+        assert await webhook_count(platform) == 0
 
 
 async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatically(database, monkeypatch):
     """The form may have taken effect. The page says so and keeps the fields."""
-    async with a_console() as (house, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
-        head = house.ledger.head
+        head = platform.ledger.head
 
         async def fail_afterwards(partition):
             result = await head(partition)
             database.fail("refuses", 60)
             return result
 
-        await house.pause()
-        monkeypatch.setattr(house.ledger, "head", fail_afterwards)
+        await platform.pause()
+        monkeypatch.setattr(platform.ledger, "head", fail_afterwards)
         page = await client.post("/console/webhooks", data=fields)
-        assert carried(page) == fields
+        assert preserved_fields(page) == fields
         assert "may not have arrived" in page.text
         assert "veltrix-waiting" not in page.headers
         assert "resubmit.js" not in page.text
@@ -227,7 +230,7 @@ async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatic
 
 async def test_a_held_form_is_dropped_when_its_browser_leaves(database):
     """A second click on the button abandons the first request."""
-    async with a_console() as (house, _, sign_in):
+    async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
         request = client.build_request("POST", "/console/webhooks", data=fields)
         headers = [(name.lower(), value) for name, value in request.headers.raw]
@@ -242,24 +245,24 @@ async def test_a_held_form_is_dropped_when_its_browser_leaves(database):
         received.put_nowait({"type": "http.request", "body": urlencode(fields).encode()})
         asyncio.get_running_loop().call_later(2, received.put_nowait, {"type": "http.disconnect"})
         database.fail("hangs", 4)
-        await house.service.app(scope, received.get, sent.put)
-        assert (sent.qsize(), await webhook_count(house)) == (0, 0)
+        await platform.service.app(scope, received.get, sent.put)
+        assert (sent.qsize(), await webhook_count(platform)) == (0, 0)
 
 
 async def test_a_stopping_process_returns_the_fields():
     """The next attempt reaches another process."""
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.service.stop()
-        page = await house.public.post(f"/e/{event}", data=ADA)
-        assert (page.headers["veltrix-waiting"], carried(page)) == ("1", ADA)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.service.stop()
+        page = await platform.public.post(f"/e/{event}", data=ADA)
+        assert (page.headers["veltrix-waiting"], preserved_fields(page)) == ("1", ADA)
 
 
 async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database):
     """The check-in page treats a 5xx response as being offline, and only `X-Door: closed` as lost access."""
-    async with a_console() as (house, _, sign_in):
-        event, owner = await house.open_event(), await sign_in()
-        link = (await house.organizer.post(f"/v1/events/{event}/doors", json={})).json()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(), await sign_in()
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()
         await owner.open(link["url"])
         await owner.send({"name": "Gate"})
         database.fail("refuses", 5)
@@ -271,19 +274,19 @@ async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database)
 
 async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monkeypatch):
     """The worker had claimed the payment to open it at the provider."""
-    async with a_shop() as (house, provider, event):
-        _, link = await bought(house, event)
+    async with online_shop() as (platform, provider, event):
+        _, link = await create_held_order(platform, event)
         with monkeypatch.context() as patch:
             patch.setattr(provider, "open", AsyncMock(side_effect=Unavailable("no route")))
-            payment = await begun(house, link)
-        records = house.service.base.stores.payments
+            payment = await start_online_payment(platform, link)
+        records = platform.service.base.stores.payments
         record = await records.get("acme", payment["id"])
         await records.change(
-            record, record.value, due_ms=house.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)
+            record, record.value, due_ms=platform.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)
         )
-        assert 'id="waiting"' in (await house.public.get(f"/r/{link}/pay")).text
+        assert 'id="waiting"' in (await platform.public.get(f"/r/{link}/pay")).text
         await asyncio.sleep(4)
-        assert 'id="provider"' in (await house.public.get(f"/r/{link}/pay")).text
+        assert 'id="provider"' in (await platform.public.get(f"/r/{link}/pay")).text
 
 
 def test_a_page_that_reloads_itself_stays_below_the_public_path():
@@ -304,12 +307,12 @@ async def order_with_new_form(visitor, event, query="n.std=1", **fields):
 )
 async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, uses, status_code, reason):
     """Two buyers were shown the last uses of a discount. The refused order does not count as a repetition."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         code = {"code": "FRIEND", "uses": uses, "discount": {"percent": 50}}
-        event, visitor = await house.open_event(access_codes=[code]), house.client()
+        event, visitor = await platform.open_event(access_codes=[code]), platform.client()
         await asyncio.sleep(2)
         database.fail("refuses", FAILOVER_S)
-        await order_with_new_form(house.client(), event, "n.std=1&code=FRIEND", email="bob@example.org")
+        await order_with_new_form(platform.client(), event, "n.std=1&code=FRIEND", email="bob@example.org")
         queued = await order_with_new_form(visitor, event, f"n.std={uses}&code=FRIEND")
         await asyncio.sleep(FAILOVER_S)
         page = await visitor.get(queued.headers["location"])
@@ -321,8 +324,8 @@ async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, 
 
 async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(database):
     """A second click on the same form, or an order for another address, joins the queue as before."""
-    async with a_house() as house:
-        event, visitor, key = await house.open_event(), house.client(), strong_key()
+    async with running_platform() as platform:
+        event, visitor, key = await platform.open_event(), platform.client(), strong_key()
         await asyncio.sleep(2)
         database.fail("refuses", FAILOVER_S)
         for fields in ({"key": key}, {"key": key}, {"email": "bob@example.org"}):
@@ -332,34 +335,34 @@ async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(data
             page = await order_with_new_form(visitor, event)
             assert "You already ordered with this address" in page.text
             await asyncio.sleep(5)
-        assert len(await registrations(house, event)) == 2
+        assert len(await registrations(platform, event)) == 2
         await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA)
-        assert len(await registrations(house, event)) == 3
+        assert len(await registrations(platform, event)) == 3
 
 
 async def test_a_new_venue_that_is_confirmed_twice_is_saved_once(database):
     """The browser shows the second response, which must not be an error."""
-    async with a_console() as (house, _, sign_in):
-        event, owner = await house.open_event(venue="Old Mill"), await sign_in()
-        await house.register(event)
-        before = (await house.organizer.get(f"/v1/events/{event}")).json()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(venue="Old Mill"), await sign_in()
+        await platform.register(event)
+        before = (await platform.organizer.get(f"/v1/events/{event}")).json()
         await owner.open(path := f"/console/events/{event}/settings/venue")
         owner.page = await owner.client.post(path, data=owner.hidden() | {"venue": "Barn"})
-        fields = owner.hidden() | carried(owner.page) | {"change_note": "The roof leaks."}
+        fields = owner.hidden() | preserved_fields(owner.page) | {"change_note": "The roof leaks."}
         database.fail("refuses", FAILOVER_S)
         assert [(await owner.client.post(path, data=fields)).status_code for _ in range(2)] == [303, 303]
-        after = (await house.organizer.get(f"/v1/events/{event}")).json()
+        after = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert (after["venue"]["values"], after["version"]) == ({"en": "Barn"}, before["version"] + 1)
 
 
 async def test_an_invitation_is_accepted_when_the_database_fails_midway(database, monkeypatch):
     """The outage begins after the invitation was read, so the form's handler runs again."""
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         invitations = f"/v1/events/{event}/invitations"
-        await house.organizer.post(invitations, json={"addresses": ADA["email"]})
-        path = re.search(r"/i/[\w.-]+", (await house.organizer.get(invitations)).text)[0]
-        fields = Outline((await house.public.get(f"{path}/order?step=details&n.std=1")).text).hidden | ADA
+        await platform.organizer.post(invitations, json={"addresses": ADA["email"]})
+        path = re.search(r"/i/[\w.-]+", (await platform.organizer.get(invitations)).text)[0]
+        fields = Outline((await platform.public.get(f"{path}/order?step=details&n.std=1")).text).hidden | ADA
         open_invitation = InvitationAnswers.open
 
         async def fail_afterwards(answers, link):
@@ -369,7 +372,7 @@ async def test_an_invitation_is_accepted_when_the_database_fails_midway(database
             return invitation
 
         monkeypatch.setattr(InvitationAnswers, "open", fail_afterwards)
-        response = await house.public.post(f"{path}/order", data=fields)
+        response = await platform.public.post(f"{path}/order", data=fields)
         assert response.status_code == 303
-        assert "You’re going" in (await follow(house.public, response.headers["location"])).text
-        assert len(await registrations(house, event)) == 1
+        assert "You’re going" in (await follow_refreshes(platform.public, response.headers["location"])).text
+        assert len(await registrations(platform, event)) == 1

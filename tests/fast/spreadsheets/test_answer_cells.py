@@ -7,9 +7,9 @@ import io
 import pytest
 import xlsxwriter
 
-from tests.support.house import a_house
 from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
+from tests.support.platform import running_platform
 from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.date_parsing import AmbiguousDate, DateColumn
 from veltrix.spreadsheets.registration_rows import last_names_first
@@ -18,15 +18,15 @@ ROOM = {"pools": [{"key": "main", "capacity": 100}]}
 DAYS = {"fri": "Friday", "sat": "Saturday", "eve": "Saturday, from 8 pm", "both": "Food and drinks"}
 
 
-async def read(kind, cells, query="", separator=",", **question):
+async def import_cells(kind, cells, query="", separator=",", **question):
     """Import one row per cell, and return each row's stored answer or error message."""
     form = {"questions": [{"key": "it", "label": "It", "kind": kind} | question]}
-    async with a_house() as house:
-        event = await house.open_event(**ROOM, form=form)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM, form=form)
         table = [["Name", "E-Mail", "Ticket", "It"]]
         table += [[f"P{index}", f"p{index}@example.org", "std", cell] for index, cell in enumerate(cells)]
-        rows, _ = await send(house, event, delimited(table, separator).encode(), query=query)
-        imported = {name: answers.get("it") for name, _, answers in await people(house, event)}
+        rows, _ = await send(platform, event, delimited(table, separator).encode(), query=query)
+        imported = {name: answers.get("it") for name, _, answers in await people(platform, event)}
         return [
             imported.get(f"P{index}", row.get("errors", [{}])[0].get("fault"))
             for index, row in enumerate(rows)
@@ -36,12 +36,12 @@ async def read(kind, cells, query="", separator=",", **question):
 @pytest.mark.parametrize("kind", ["boolean", "consent", "permission", "yes_no"])
 async def test_yes_and_no_are_recognized_in_many_spellings(kind):
     yes = ["yes", "Ja", "x", "WAHR", "1", "TRUE", "✓", "It", "ja.", "1.0"]
-    assert await read(kind, [*yes, "nein", "0", "FALSCH"]) == [True] * len(yes) + [False] * 3
+    assert await import_cells(kind, [*yes, "nein", "0", "FALSCH"]) == [True] * len(yes) + [False] * 3
 
 
 async def test_file_answers_are_ignored_on_import():
     """Form tools export a link. The person is registered, and sends the file later."""
-    assert await read("file", ["https://files.example/consent.pdf", ""]) == [None, None]
+    assert await import_cells("file", ["https://files.example/consent.pdf", ""]) == [None, None]
 
 
 async def test_multiple_choices_are_split_without_breaking_labels_that_contain_separators():
@@ -57,7 +57,7 @@ async def test_multiple_choices_are_split_without_breaking_labels_that_contain_s
         "Friday": ["fri"],
         "Friday, Monday": "is not one of the choices",
     }
-    assert await read("multiple", cells, choices=DAYS) == list(cells.values())
+    assert await import_cells("multiple", cells, choices=DAYS) == list(cells.values())
 
 
 async def test_countries_are_recognized_by_english_or_german_name_or_code():
@@ -66,7 +66,7 @@ async def test_countries_are_recognized_by_english_or_german_name_or_code():
         "Great Britain",
         "Atlantis",
     ]
-    assert await read("country", cells) == [
+    assert await import_cells("country", cells) == [
         *["DE", "DE", "DE", "AT", "AT", "US", "GB"],
         "is not a country code",
     ]
@@ -78,7 +78,7 @@ async def test_countries_are_recognized_by_former_names():
         **{"Bosnia and Herzegovina": "BA", "Bosnia & Herzegovina": "BA", "Saint-Kitts-et-Nevis": "KN"},
         **{"Palästina": "PS", "Hongkong": "HK", "Sonderverwaltungsregion Hongkong": "HK"},
     }
-    assert await read("country", cells, separator=";") == list(cells.values())
+    assert await import_cells("country", cells, separator=";") == list(cells.values())
 
 
 async def test_phone_numbers_are_normalized_unless_digits_were_lost():
@@ -90,16 +90,19 @@ async def test_phone_numbers_are_normalized_unless_digits_were_lost():
         "0170 – 12345",
         "none",
     ]
-    assert await read("phone", cells) == [
+    assert await import_cells("phone", cells) == [
         "+49 170 1234567", "491701234567", "has lost digits in the spreadsheet program: “4,917E+11”",
         "0170/1234567", "0170 - 12345", "is not a phone number",
     ]  # fmt: skip
 
 
 async def test_decimal_separator_is_inferred_from_the_column_or_the_delimiter():
-    assert await read("number", ["12", "1,250", "2,000.5", "-3"]) == ["12", "1250", "2000.5", "-3"]
-    assert await read("number", ["1.250", "2,5"], separator=";") == ["1250", "2.5"]
-    assert await read("number", ["1.250", "many"]) == ["“1.250” can be two numbers", "is not a number"]
+    assert await import_cells("number", ["12", "1,250", "2,000.5", "-3"]) == ["12", "1250", "2000.5", "-3"]
+    assert await import_cells("number", ["1.250", "2,5"], separator=";") == ["1250", "2.5"]
+    assert await import_cells("number", ["1.250", "many"]) == [
+        "“1.250” can be two numbers",
+        "is not a number",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -116,12 +119,12 @@ async def test_decimal_separator_is_inferred_from_the_column_or_the_delimiter():
     ],
 )
 async def test_day_month_order_is_inferred_from_the_column_or_must_be_given(cells, query, days):
-    assert await read("date", cells, query) == days
+    assert await import_cells("date", cells, query) == days
 
 
 async def test_a_list_with_semicolons_has_days_first():
     """Spreadsheet programs use semicolons in locales with a decimal comma."""
-    assert await read("date", ["10/3/2031"], separator=";") == ["2031-03-10"]
+    assert await import_cells("date", ["10/3/2031"], separator=";") == ["2031-03-10"]
 
 
 @pytest.mark.parametrize(
@@ -181,32 +184,32 @@ def formatted(code, value):
 )  # fmt: skip
 async def test_numbers_keep_the_zeros_that_a_workbook_shows(code, value, shown):
     """Workbooks often store a postcode as a formatted number."""
-    async with a_house() as house:
-        event = await house.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
-        await send(house, event, formatted(code, value), XLSX)
-        assert [answers for _, _, answers in await people(house, event)] == [{"it": shown}]
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
+        await send(platform, event, formatted(code, value), XLSX)
+        assert [answers for _, _, answers in await people(platform, event)] == [{"it": shown}]
 
 
 async def test_numbers_keep_the_zeros_that_libreoffice_shows():
     """ODS files store the displayed text beside the value."""
     table = [["Name", "E-Mail", "Ticket", "It"], ["Ada", "ada@example.org", "std", 1067]]
     content = ods(table, shown={1067: "01067"})
-    async with a_house() as house:
-        event = await house.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
-        await send(house, event, content, ODS)
-        assert [answers for _, _, answers in await people(house, event)] == [{"it": "01067"}]
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
+        await send(platform, event, content, ODS)
+        assert [answers for _, _, answers in await people(platform, event)] == [{"it": "01067"}]
 
 
 async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
         table = [
             ["Name", "E-Mail", "Ticket"],
             ["Müller, Hans", "h@example.org", "std"],
             ["King, Ada", "a@example.org", "std"],
         ]
-        await send(house, event, delimited(table).encode())
-        assert [name for name, _, _ in await people(house, event)] == ["Hans Müller", "Ada King"]
+        await send(platform, event, delimited(table).encode())
+        assert [name for name, _, _ in await people(platform, event)] == ["Hans Müller", "Ada King"]
     assert not last_names_first(["King, PhD", "Ada King, née Byron"])
     assert not last_names_first(["Hans Müller", "King, Ada"])
 
@@ -216,26 +219,26 @@ async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
 )
 async def test_total_row_does_not_prevent_reordering_names(heading, last):
     """The heading may give the name order. Otherwise only rows with an e-mail address are considered."""
-    async with a_house() as house:
-        event = await house.open_event(**ROOM)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ROOM)
         table = [
             [heading, "E-Mail", "Ticket"],
             ["Müller, Hans", "h@example.org", "std"],
             [last or "King, Ada", "a@example.org", "std"],
             ["Total", "", "2"],
         ]
-        await send(house, event, delimited(table).encode())
-        assert [name for name, _, _ in await people(house, event)] == ["Hans Müller", "Ada King"]
+        await send(platform, event, delimited(table).encode())
+        assert [name for name, _, _ in await people(platform, event)] == ["Hans Müller", "Ada King"]
 
 
 async def test_unanswered_accept_imports_incomplete_rows_with_warnings():
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {"questions": [{"key": "rules", "label": "Rules", "kind": "consent", "required": True}]}
-        event = await house.open_event(**ROOM, form=form)
+        event = await platform.open_event(**ROOM, form=form)
         content = b"Name,E-Mail,Ticket\nAda,a@example.org,std\nAda,a@example.org,std\n"
-        rows, _ = await send(house, event, content)
+        rows, _ = await send(platform, event, content)
         assert [row["result"] for row in rows] == ["invalid", "invalid"]
-        rows, _ = await send(house, event, content, query="?unanswered=accept")
+        rows, _ = await send(platform, event, content, query="?unanswered=accept")
         assert [row["result"] for row in rows] == ["accepted", "accepted"]
         faults = [[warning["fault"] for warning in row["warnings"]] for row in rows]
         assert faults == [["is not answered"], ["is not answered", "is also in row 2"]]

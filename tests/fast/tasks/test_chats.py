@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.notification.chat_messages import chat_message
 from veltrix.ports.notification.settings import WebhookFormat
@@ -42,15 +42,15 @@ def test_many_tasks_fit_one_push_message():
 
 
 async def test_chat_webhook_created_in_the_console_receives_only_tasks():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
         await owner.open("/console/webhooks/new")
         page = await owner.send(
             {"url": "https://chat.example.org/a", "receives": "slack"}, "/console/webhooks"
         )
         assert "Tasks, in a Slack-compatible chat" in page
-        (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        (endpoint,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
         path = f"/v1/endpoints/{endpoint['id']}"
-        assert (await house.organizer.patch(path, json={"kinds": []})).json()["kinds"] == ["tasks.waiting"]
-        refused = await house.organizer.patch(path, json={"kinds": ["registration.confirmed"]})
+        assert (await platform.organizer.patch(path, json={"kinds": []})).json()["kinds"] == ["tasks.waiting"]
+        refused = await platform.organizer.patch(path, json={"kinds": ["registration.confirmed"]})
         assert refused.is_client_error and "tasks.waiting" in refused.text

@@ -6,9 +6,9 @@ import asyncio
 
 from tests.support.draws import open_draw
 from tests.support.invitations import Host
-from tests.support.notification.mails import opened
+from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
-from tests.support.tasks.stage import an_organization, let_review, listed
+from tests.support.tasks.stage import advance_to_task_review, running_organization, tasks_of_kind
 from veltrix.ports.notification.channel import Attempt, Sent
 
 
@@ -19,17 +19,17 @@ async def test_a_bounced_entry_is_a_task_until_it_is_corrected_or_too_late():
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
 
-    async with an_organization() as shop:
-        draw = await open_draw(shop.house, beacon=False)
-        host = Host(shop.house, draw.event)
+    async with running_organization() as shop:
+        draw = await open_draw(shop.platform, beacon=False)
+        host = Host(shop.platform, draw.event)
         send, host.mailbox.send = host.mailbox.send, refuse
         await host.notification.start()
         try:
             ada, _ = [(await draw.request(name))["registration"]["id"] for name in ("Aad", "Bo")]
             await asyncio.sleep(60)
-            await let_review()
+            await advance_to_task_review()
             host.mailbox.send = send
-            assert [task["count"] for task in await listed(shop, "returned_mails")] == [2]
+            assert [task["count"] for task in await tasks_of_kind(shop, "returned_mails")] == [2]
             assert ada in await shop.owner.open(f"/console/events/{draw.event}/people?mail=returned")
             await shop.owner.open(f"/console/events/{draw.event}/people/{ada}?open=address")
             await shop.owner.send({"action": "address", "address": "ada@example.org"})
@@ -37,7 +37,7 @@ async def test_a_bounced_entry_is_a_task_until_it_is_corrected_or_too_late():
         finally:
             await host.notification.stop()
         (mail,) = [mail for mail in host.mailbox.sent.values() if mail.recipient == "ada@example.org"]
-        assert "?code=" in opened(mail.content).text
-        assert [task["count"] for task in await listed(shop, "returned_mails")] == [1]
-        await let_review()
-        assert await listed(shop, "returned_mails") == []
+        assert "?code=" in parse_mail(mail.content).text
+        assert [task["count"] for task in await tasks_of_kind(shop, "returned_mails")] == [1]
+        await advance_to_task_review()
+        assert await tasks_of_kind(shop, "returned_mails") == []

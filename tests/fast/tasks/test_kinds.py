@@ -9,38 +9,47 @@ import pytest
 
 from tests.support.outages import in_simulated_time
 from tests.support.tasks import causes
-from tests.support.tasks.stage import an_organization, crash_once, let_review, listed, mails, posted
+from tests.support.tasks.stage import (
+    advance_to_task_review,
+    crash_once,
+    mails,
+    running_organization,
+    tasks_of_kind,
+    webhook_tasks,
+)
 from veltrix.tasks.kinds import TaskKind
 
-CHOSEN = {"practice", "test_account"}
-BROKEN_MAIL = {"mail_not_set_up", "mail_failing", "mail_deferred"}
+NEVER_NOTIFIED = {"practice", "test_account"}
+NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 
 
 @pytest.mark.parametrize("kind", [kind.value for kind in TaskKind])
 @in_simulated_time
 async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
     """Two processes review the tasks, and one of them dies between the webhook and the mail."""
-    async with an_organization() as shop:
-        crashes = crash_once(shop.house.notification_settings, "add_actions", after=True)
-        assert not await listed(shop, kind)
+    async with running_organization() as shop:
+        crashes = crash_once(shop.platform.notification_settings, "add_actions", after=True)
+        assert not await tasks_of_kind(shop, kind)
         cause = getattr(causes, kind)(shop)
         await anext(cause)
         await shop.settle()
         for _ in range(3):
-            await let_review()
-        webhooks, texts = await posted(shop), [text for _, text in await mails(shop)]
+            await advance_to_task_review()
+        webhooks, texts = await webhook_tasks(shop), [text for _, text in await mails(shop)]
 
-        (task,) = await listed(shop, kind)
-        assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == (kind not in CHOSEN)
+        (task,) = await tasks_of_kind(shop, kind)
+        assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == (kind not in NEVER_NOTIFIED)
         sentence = next((sent.text for sent in webhooks if sent.kind == kind), task["text"])
-        assert sum(" ".join(sentence.split()) in text for text in texts) == (kind not in CHOSEN | BROKEN_MAIL)
+        assert sum(" ".join(sentence.split()) in text for text in texts) == (
+            kind not in NEVER_NOTIFIED | NOT_MAILED
+        )
         assert task["text"] in unescape(
             await shop.owner.open(f"/console/events/{task['event'] or shop.event}")
         )
-        assert (task["text"] in unescape(await shop.owner.open("/console"))) or kind in BROKEN_MAIL
+        assert (task["text"] in unescape(await shop.owner.open("/console"))) or kind in NOT_MAILED
         await shop.owner.open(httpx.URL(task["url"]).raw_path.decode())
         assert shop.owner.page.status_code == 200
 
         await anext(cause, None)
         await shop.settle()
-        assert await listed(shop, kind) == []
+        assert await tasks_of_kind(shop, kind) == []

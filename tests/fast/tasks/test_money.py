@@ -6,32 +6,32 @@ import httpx
 import pytest
 
 from tests.support.outages import in_simulated_time
-from tests.support.payments.questions import Desk, Treasurer, statement
+from tests.support.payments.questions import EventPaymentsClient, StatementImporter, statement
 from tests.support.payments.transfers import TERMS
 from tests.support.tasks import causes
-from tests.support.tasks.stage import an_organization, let_review, listed, mails
+from tests.support.tasks.stage import advance_to_task_review, mails, running_organization, tasks_of_kind
 from veltrix.payments.online.purchases import Purchases
 
-DAY = 24 * 60
+DAY_MINUTES = 24 * 60
 
 
 async def _dispute(shop, name):
     buyer = await shop.buy(name)
     shop.double.dispute(buyer.page)
     await shop.settle()
-    await let_review()
+    await advance_to_task_review()
     return buyer
 
 
 @in_simulated_time
 async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
     """Stripe allows ten days. The first mail names the day, and a missed deadline hides no later one."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await _dispute(shop, "Ada")
-        await let_review(5 * DAY)
+        await advance_to_task_review(5 * DAY_MINUTES)
         await _dispute(shop, "Bo")
         for _ in range(6):
-            await let_review(2 * DAY)
+            await advance_to_task_review(2 * DAY_MINUTES)
         subjects = [subject for subject, _ in await mails(shop) if "disputed" in subject]
         assert [subject.partition(" · by ")[2][:2] for subject in subjects] == ["14", "14", "14", "19"]
 
@@ -40,39 +40,44 @@ async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
 @in_simulated_time
 async def test_a_decided_dispute_needs_no_response(ending, deadlines):
     """Only a lost dispute leaves a task."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         getattr(shop.double, ending)((await _dispute(shop, "Ada")).page)
         await shop.settle()
-        assert await listed(shop, "disputes") == []
-        assert [task["deadline"] for task in await listed(shop, "lost_disputes")] == deadlines
+        assert await tasks_of_kind(shop, "disputes") == []
+        assert [task["deadline"] for task in await tasks_of_kind(shop, "lost_disputes")] == deadlines
 
 
 @pytest.mark.parametrize("row", ["{reference};30,00", "Ticket Ada Berg;25,00"])
 @in_simulated_time
 async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
     """Otherwise somebody who has paid comes to the door without a ticket."""
-    async with an_organization() as shop:
-        desk = Desk(shop.house, await shop.house.open_event(**TERMS, **causes.starting_in(shop, days=20)))
+    async with running_organization() as shop:
+        desk = EventPaymentsClient(
+            shop.platform, await shop.platform.open_event(**TERMS, **causes.starting_in(shop, days=20))
+        )
         await desk.send(row.format(**(await desk.registered("Ada Berg"))["payment"]))
-        for minutes, count in ((6, 1), (17 * DAY, 1), (DAY, 2), (DAY, 2)):
-            await let_review(minutes)
+        for minutes, count in ((6, 1), (17 * DAY_MINUTES, 1), (DAY_MINUTES, 2), (DAY_MINUTES, 2)):
+            await advance_to_task_review(minutes)
             assert sum("/payments" in text for _, text in await mails(shop)) == count
 
 
 @in_simulated_time
 async def test_a_statement_is_requested_before_reservations_expire():
     """Orders on three successive days each have ten days to pay. An import covers two, a dry run none."""
-    async with an_organization() as shop:
-        desk, treasurer = Desk(shop.house, await shop.house.open_event(**TERMS)), Treasurer(shop.house)
+    async with running_organization() as shop:
+        desk, treasurer = (
+            EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS)),
+            StatementImporter(shop.platform),
+        )
         await desk.send("Rent;1,00")
         for name in ("Ada", "Bo", "Cleo"):
             await desk.registered(name)
-            await let_review(DAY)
+            await advance_to_task_review(DAY_MINUTES)
         days, file = [], statement("2031-03-05,1.00,Bank,,Interest")
         for day in range(4, 15):
             await treasurer.send(file, "?dry_run=true")
-            await let_review(DAY)
-            if await listed(shop, "transfers_due"):
+            await advance_to_task_review(DAY_MINUTES)
+            if await tasks_of_kind(shop, "transfers_due"):
                 days.append(day)
                 await treasurer.send(file)
         assert days == [9, 11]
@@ -89,31 +94,31 @@ async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monke
         return results.pop() if results else is_closed
 
     monkeypatch.setattr(Purchases, "closed", delayed)
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await anext(causes.not_opened(shop))
         for _ in range(2):
-            await let_review()
-        assert not results and len(await listed(shop, "not_opened")) == 1
+            await advance_to_task_review()
+        assert not results and len(await tasks_of_kind(shop, "not_opened")) == 1
 
 
 @pytest.mark.parametrize("kind", ["top_up", "stop_refunds"])
 @in_simulated_time
 async def test_waiting_refunds_lead_to_a_page_that_shows_them(kind):
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await anext(getattr(causes, kind)(shop))
         await shop.settle()
-        (task,) = await listed(shop, kind)
+        (task,) = await tasks_of_kind(shop, kind)
         assert "waits until you top up" in await shop.owner.open(httpx.URL(task["url"]).path)
 
 
 @in_simulated_time
 async def test_one_kind_in_many_events_hides_no_other_kind():
     """The console's home page and push messages show only the top of the list."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await anext(causes.refunds(shop))
         for _ in range(3):
             await anext(causes.applications(shop))
-        await let_review()
+        await advance_to_task_review()
         kinds = [task["kind"] for task in (await shop.get("/v1/tasks"))["tasks"]]
         assert kinds == ["applications", "refunds", "applications", "applications"]
 
@@ -121,29 +126,29 @@ async def test_one_kind_in_many_events_hides_no_other_kind():
 @in_simulated_time
 async def test_a_failed_refund_is_one_task_and_one_mail():
     """If the failure is dismissed without paying, the money is still listed as owed."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
         shop.double.fail_queued_refunds()
         await shop.settle()
         for _ in range(3):
-            await let_review()
+            await advance_to_task_review()
         subjects = [subject for subject, _ in await mails(shop)]
         assert "top up" in subjects[0] and subjects[1:] == ["1 refund failed · Party · 1 May"]
-        assert await listed(shop, "failed_refunds") and not await listed(shop, "refunds")
+        assert await tasks_of_kind(shop, "failed_refunds") and not await tasks_of_kind(shop, "refunds")
         await shop.post(f"/v1/events/{shop.event}/online-payment-problems/{ada.payment}/dismiss")
-        assert await listed(shop, "refunds") and not await listed(shop, "failed_refunds")
+        assert await tasks_of_kind(shop, "refunds") and not await tasks_of_kind(shop, "failed_refunds")
 
 
 @in_simulated_time
 async def test_a_working_key_ends_the_task_about_a_refused_payment():
     """The organizer need not wait for the next buyer."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await anext(causes.not_opened(shop))
-        await let_review()
-        assert await listed(shop, "not_opened")
+        await advance_to_task_review()
+        assert await tasks_of_kind(shop, "not_opened")
         account = {"provider": "stripe", "secret": shop.double.secret}
-        (await shop.house.organizer.put("/v1/payment-account", json=account)).raise_for_status()
-        await let_review()
-        assert not await listed(shop, "not_opened")
+        (await shop.platform.organizer.put("/v1/payment-account", json=account)).raise_for_status()
+        await advance_to_task_review()
+        assert not await tasks_of_kind(shop, "not_opened")

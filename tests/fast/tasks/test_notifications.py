@@ -1,6 +1,6 @@
 """Mails and webhooks that notify team members of open tasks and daily sales.
 
-Tasks are found by a periodic review, which `let_review` triggers by advancing the simulated time.
+Tasks are found by a periodic review, which `advance_to_task_review` triggers by advancing the simulated time.
 """
 
 from __future__ import annotations
@@ -11,15 +11,23 @@ from unittest.mock import AsyncMock
 import pytest
 
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop
-from tests.support.payments.shop import practised
+from tests.support.payments.restores import restorable_shop
+from tests.support.payments.shop import buy_in_test_mode
 from tests.support.tasks.causes import exhaust_sending_limit, register, starting_in
-from tests.support.tasks.stage import an_organization, crash_once, let_review, listed, mails, member, posted
+from tests.support.tasks.stage import (
+    advance_to_task_review,
+    crash_once,
+    mails,
+    member,
+    running_organization,
+    tasks_of_kind,
+    webhook_tasks,
+)
 from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
-DAY = 24 * 60
+DAY_MINUTES = 24 * 60
 
 
 async def subjects(shop, role=Role.OWNER):
@@ -30,66 +38,74 @@ async def subjects(shop, role=Role.OWNER):
 async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch(monkeypatch):
     """The lowered limit makes the event use the shared index."""
     monkeypatch.setattr(limits, "SHARED_INDEX_MIN_ROWS", 10)
-    async with an_organization(needs_approval=True) as shop:
+    async with running_organization(needs_approval=True) as shop:
         await register(shop, shop.event)
         await asyncio.sleep(25)
         assert await subjects(shop) == ["1 application to answer"]
         for number in range(20):
             await register(shop, shop.event, f"G{number}")
-            await let_review(1)
+            await advance_to_task_review(1)
         for _ in range(2):
-            await let_review(60)
+            await advance_to_task_review(60)
         assert await subjects(shop) == ["1 application to answer", "21 applications to answer"]
 
 
 @in_simulated_time
 async def test_new_application_is_mailed_even_if_the_count_is_unchanged():
     """One application is answered, and the next arrives before a review."""
-    async with an_organization(needs_approval=True) as shop:
+    async with running_organization(needs_approval=True) as shop:
         ada = await register(shop, shop.event)
-        await let_review()
+        await advance_to_task_review()
         await shop.post(f"/v1/registrations/{ada}/approve")
         await register(shop, shop.event, "Bo")
-        await let_review()
+        await advance_to_task_review()
         assert await subjects(shop) == ["1 application to answer"] * 2
 
 
 @in_simulated_time
 async def test_task_gets_one_reminder_before_its_deadline():
     """An application must be answered before the event begins."""
-    async with an_organization() as shop:
-        await register(shop, await shop.house.open_event(needs_approval=True, **starting_in(shop, days=10)))
-        for minutes, count in ((1, 1), (7 * DAY, 1), (DAY + 60, 2), (DAY, 2), (2 * DAY, 2)):
-            await let_review(minutes)
+    async with running_organization() as shop:
+        await register(
+            shop, await shop.platform.open_event(needs_approval=True, **starting_in(shop, days=10))
+        )
+        for minutes, count in (
+            (1, 1),
+            (7 * DAY_MINUTES, 1),
+            (DAY_MINUTES + 60, 2),
+            (DAY_MINUTES, 2),
+            (2 * DAY_MINUTES, 2),
+        ):
+            await advance_to_task_review(minutes)
             assert await subjects(shop) == ["1 application to answer"] * count
 
 
 @pytest.mark.parametrize("after", [False, True])
 @in_simulated_time
 async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(after):
-    async with an_organization(needs_approval=True) as shop:
-        crashes = crash_once(shop.house.notification_settings, "add_action", after=after)
+    async with running_organization(needs_approval=True) as shop:
+        crashes = crash_once(shop.platform.notification_settings, "add_action", after=after)
         await register(shop, shop.event)
         for _ in range(3):
-            await let_review()
-        assert (len(crashes), len(await mails(shop)), len(await posted(shop))) == (1, 1, 1)
+            await advance_to_task_review()
+        assert (len(crashes), len(await mails(shop)), len(await webhook_tasks(shop))) == (1, 1, 1)
 
 
 @pytest.mark.parametrize("has_snapshot", [False, True])
 @in_simulated_time
 async def test_task_that_arose_before_the_process_started_is_found(has_snapshot):
     """The rules are pinned to version 11, and the owner's profile predates the upgrade."""
-    async with a_restored_shop(rules_version=11, needs_approval=True) as shop:
+    async with restorable_shop(rules_version=11, needs_approval=True) as shop:
         if has_snapshot:
-            assert await listed(shop, "applications") == []
+            assert await tasks_of_kind(shop, "applications") == []
         await register(shop, shop.event)
         await shop.back_up()
-        owner, sign_ins = await member(shop), shop.house.service.base.sign_ins
+        owner, sign_ins = await member(shop), shop.platform.service.base.sign_ins
         (stored,) = await sign_ins.members.members("acme")
         await sign_ins.members.save(sign_ins.with_profile(stored, Profile("Owner", "owner@example.org")))
-        await let_review()
-        await register(shop, await shop.house.open_event())
-        await let_review(DAY)
+        await advance_to_task_review()
+        await register(shop, await shop.platform.open_event())
+        await advance_to_task_review(DAY_MINUTES)
         assert await subjects(shop) == ["1 application to answer"]
 
         assert "daily summary" in await owner.open("/console")
@@ -97,42 +113,42 @@ async def test_task_that_arose_before_the_process_started_is_found(has_snapshot)
         await owner.send({"tasks": "1"})
         assert "daily summary" not in await owner.open("/console")
         chat = {"url": "https://chat.example.org/hook", "format": "slack"}
-        assert "upgrade" in (await shop.house.organizer.post("/v1/endpoints", json=chat)).text
+        assert "upgrade" in (await shop.platform.organizer.post("/v1/endpoints", json=chat)).text
 
 
 @in_simulated_time
 async def test_sales_are_summarized_once_a_day():
     """A day without sales has no mail, and an automatic refund is no task."""
-    async with an_organization() as shop:
-        await let_review()
+    async with running_organization() as shop:
+        await advance_to_task_review()
         ada, _ = await shop.buy("Ada"), await shop.buy("Bo", 2)
         for _ in range(2):
-            await let_review(DAY)
+            await advance_to_task_review(DAY_MINUTES)
         ((subject, text),) = await mails(shop)
         assert subject == "Daily summary: 3 more tickets"
         assert "3 more tickets · €75 · now 3 of 20" in text and "/console/account/notifications" in text
         shop.reachable = False
         await shop.cancel(ada)
-        assert await listed(shop, "refunds") == []
+        assert await tasks_of_kind(shop, "refunds") == []
         shop.reachable = True
         await shop.settle()
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         assert (await subjects(shop))[1:] == ["Daily summary: 1 ticket fewer"]
 
 
 @in_simulated_time
 async def test_a_summary_leaves_out_test_orders():
     """Deleting the test orders must not reduce the first real sales figure."""
-    async with an_organization() as shop:
-        await let_review()
-        await shop.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        await practised(shop.house, shop.event)
-        await let_review(DAY)
+    async with running_organization() as shop:
+        await advance_to_task_review()
+        await shop.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        await buy_in_test_mode(shop.platform, shop.event)
+        await advance_to_task_review(DAY_MINUTES)
         assert await mails(shop) == []
-        await shop.house.organizer.put("/v1/payment-account", json=shop.double.account)
-        await let_review()
+        await shop.platform.organizer.put("/v1/payment-account", json=shop.double.account)
+        await advance_to_task_review()
         await shop.buy("Bo", 2)
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         ((_, text),) = await mails(shop)
         assert "2 more tickets · €50 · now 2 of 20" in text
 
@@ -141,20 +157,20 @@ async def test_a_summary_leaves_out_test_orders():
 @in_simulated_time
 async def test_an_ordinary_wait_for_the_sending_limit_is_no_task(limit):
     """Otherwise every large message would alarm the owner."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         await exhaust_sending_limit(shop, **limit)
-        assert await listed(shop, "mail_over_limit") == []
+        assert await tasks_of_kind(shop, "mail_over_limit") == []
 
 
 @in_simulated_time
 async def test_a_summary_lists_equal_sales_by_date():
-    async with an_organization() as shop:
-        await let_review()
+    async with running_organization() as shop:
+        await advance_to_task_review()
         for days in (14, 7, 21):
             await register(
-                shop, await shop.house.open_event(title=f"In {days}", **starting_in(shop, days=days))
+                shop, await shop.platform.open_event(title=f"In {days}", **starting_in(shop, days=days))
             )
-        await let_review(DAY)
+        await advance_to_task_review(DAY_MINUTES)
         ((_, text),) = await mails(shop)
         assert text.index("In 7") < text.index("In 14") < text.index("In 21")
 
@@ -162,8 +178,8 @@ async def test_a_summary_lists_equal_sales_by_date():
 @in_simulated_time
 async def test_members_are_notified_only_if_opted_in_and_authorized():
     """The owner opts out, and the viewer never opts in. General webhook endpoints get no tasks."""
-    async with an_organization(needs_approval=True, title="Secret") as shop:
-        api, managed_event = shop.house.organizer, await shop.house.open_event(needs_approval=True)
+    async with running_organization(needs_approval=True, title="Secret") as shop:
+        api, managed_event = shop.platform.organizer, await shop.platform.open_event(needs_approval=True)
         await api.post("/v1/endpoints", json={"url": "https://crm.example.org/hook"})
         manager = await member(shop, Role.MANAGER, (managed_event,))
         for role in (Role.VIEWER, Role.DOOR):
@@ -173,19 +189,19 @@ async def test_members_are_notified_only_if_opted_in_and_authorized():
             preferences = {"tasks": is_on, "summary": is_on, "language": "de"}
             changed = await api.patch(f"/v1/members/{ids[role]}", json={"notifications": preferences})
             assert changed.json()["notifications"] == preferences
-        await let_review()
-        for event in (shop.event, managed_event, await shop.house.open_event(title="Secret")):
+        await advance_to_task_review()
+        for event in (shop.event, managed_event, await shop.platform.open_event(title="Secret")):
             await register(shop, event)
         await api.delete("/v1/payment-account")
-        await let_review(DAY)
-        await let_review()
+        await advance_to_task_review(DAY_MINUTES)
+        await advance_to_task_review()
 
         assert [await mails(shop, role) for role in (Role.OWNER, Role.VIEWER, Role.DOOR)] == [[], [], []]
         ((_, text),) = await mails(shop, Role.MANAGER)
         assert "Feier" in text
         for content in (text, await manager.open("/console"), await manager.open("/console?q=ada")):
             assert managed_event in content and "Secret" not in content and "payment-account" not in content
-        assert sorted(task.kind for task in await posted(shop)) == [
+        assert sorted(task.kind for task in await webhook_tasks(shop)) == [
             "applications",
             "applications",
             "no_account",
@@ -195,11 +211,11 @@ async def test_members_are_notified_only_if_opted_in_and_authorized():
 @in_simulated_time
 async def test_an_idle_organization_writes_no_record(monkeypatch):
     """Each write would be replicated, although the reviews find nothing new."""
-    async with an_organization() as shop:
+    async with running_organization() as shop:
         for _ in range(3):
-            await let_review()
-        documents = shop.house.documents
+            await advance_to_task_review()
+        documents = shop.platform.documents
         monkeypatch.setattr(documents, "change", change := AsyncMock(wraps=documents.change))
         for _ in range(5):
-            await let_review()
+            await advance_to_task_review()
         assert [call.args[0].kind for call in change.call_args_list] == []

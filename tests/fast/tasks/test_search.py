@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
 from tests.support.invitations import ADA, FREE, GRACE, Host
 from tests.support.outages import in_simulated_time
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.tasks.stage import an_organization, let_review
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import person
+from tests.support.tasks.stage import advance_to_task_review, running_organization
 from veltrix.domain import limits
 
 
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(**TERMS), await browser()
-        ada = await paid_by_transfer(house, event, "Ada")
-        await house.register(await house.open_event(), person("Bo"))
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(**TERMS), await browser()
+        ada = await order_by_transfer(platform, event, "Ada")
+        await platform.register(await platform.open_event(), person("Bo"))
         for text in ("ada", ada["payment"]["reference"]):
             page = await owner.open(f"/console?q={text}")
             assert f"/console/events/{event}/people/{ada['id']}" in page and "bo@" not in page
-        other = house.client(await house.new_key("read", organizer="other"))
+        other = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other.get("/v1/search?q=ada")).json()["events"] == []
         assert (await other.get(f"/v1/tasks?event={event}")).status_code == 404
         assert (await other.get(f"/v1/search?q={'a' * 201}")).is_client_error
@@ -27,12 +27,12 @@ async def test_console_search_finds_own_orders_by_name_or_payment_reference():
 
 async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
-    async with a_console() as (house, _, browser):
-        events, matched_events, query = [await house.open_event() for _ in range(3)], [], {"q": "ada"}
+    async with running_console() as (platform, _, browser):
+        events, matched_events, query = [await platform.open_event() for _ in range(3)], [], {"q": "ada"}
         for event in events:
-            await house.register(event)
+            await platform.register(event)
         while query.get("cursor", True):
-            page = (await house.organizer.get("/v1/search", params=query)).json()
+            page = (await platform.organizer.get("/v1/search", params=query)).json()
             matched_events += [match["event"] for match in page["events"]]
             query["cursor"] = page["next_cursor"]
         assert sorted(matched_events) == sorted(events)
@@ -42,13 +42,13 @@ async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
 @in_simulated_time
 async def test_an_invited_person_is_found_before_answering():
     """Once the person has registered, only the order is found."""
-    async with an_organization() as shop:
-        host = Host(shop.house, await shop.house.open_event(categories=[FREE]))
+    async with running_organization() as shop:
+        host = Host(shop.platform, await shop.platform.open_event(categories=[FREE]))
         await host.begin(f"{GRACE}, {ADA}")
-        await let_review()
+        await advance_to_task_review()
         page = await shop.owner.open("/console?q=lovelace")
         assert f"/console/events/{host.event}/invitations?q=lovelace" in page
         assert "No answer" in page and GRACE not in page
-        await shop.house.register(host.event, person("Ada"))
+        await shop.platform.register(host.event, person("Ada"))
         (match,) = (await shop.get("/v1/search?q=ada"))["events"]
         assert (len(match["orders"]), match["invitations"]) == (1, [])

@@ -52,12 +52,12 @@ def folder(tmp_path):
     return tmp_path / "attendees"
 
 
-def polish(folder, translations=POLISH):
+def write_polish_catalogue(folder, translations=POLISH):
     return translate(folder, "pl", lambda key, *_: translations.get(key))
 
 
 def test_polish_plurals_work_from_the_catalogue_alone(folder, load):
-    polish(folder)
+    write_polish_catalogue(folder)
     written = [load("pl")["tickets"].format(count=count) for count in (1, 2, 5, 12, 22, "1 002")]
     assert written == ["Bilet", "2 bilety", "5 biletów", "12 biletów", "22 bilety", "1 002 bilety"]
     assert list(faults(folder)) == []
@@ -87,7 +87,7 @@ def test_a_missing_text_is_english_with_english_plurals(folder, load):
 )  # fmt: skip
 def test_a_wrong_translation_is_reported_and_replaced_by_english(folder, load, wrong):
     """The other texts stay translated."""
-    polish(folder, POLISH | {"pages/hello": [wrong]})
+    write_polish_catalogue(folder, POLISH | {"pages/hello": [wrong]})
     assert (load("pl")["hello"], load("pl")["tickets"].format(count=1)) == ("Hello {name}", "Bilet")
     [fault] = faults(folder)
     assert "pages/hello is not usable" in fault
@@ -104,7 +104,7 @@ def test_usable_translation_only_substitutes_its_placeholders(translation):
 @pytest.mark.parametrize("formula", ["", "n/0+", "7; ", "((("])
 def test_a_wrong_plural_formula_is_reported_and_gives_english(folder, load, formula):
     """A missing formula is an error too, although Babel would assume the language's default."""
-    path = polish(folder)
+    path = write_polish_catalogue(folder)
     header = f" plural={formula}" if formula else " rule="
     path.write_text(path.read_text("utf-8").replace(" plural=", header), "utf-8")
     assert load("pl")["tickets"].format(count=5) == "5 tickets"
@@ -125,14 +125,14 @@ def test_a_wrong_plural_formula_is_reported_and_gives_english(folder, load, form
 )
 def test_a_usual_mistake_is_reported_with_its_remedy(folder, right, wrong, encoding, expected):
     """Translators get no traceback."""
-    path = polish(folder)
+    path = write_polish_catalogue(folder)
     path.write_text(path.read_text("utf-8").replace(right, wrong), encoding)
     [fault] = faults(folder)
     assert expected in fault
 
 
 def test_catalogue_with_byte_order_mark_and_crlf_is_read(folder, load):
-    path = polish(folder)
+    path = write_polish_catalogue(folder)
     original = path.read_text("utf-8")
     path.write_text(original, "utf-8-sig", newline="\r\n")
     assert (list(faults(folder)), load("pl")["tickets"].format(count=2)) == ([], "2 bilety")
@@ -143,13 +143,13 @@ def test_catalogue_with_byte_order_mark_and_crlf_is_read(folder, load):
 @pytest.mark.parametrize("name", ["PL.po", "jp.po", "pl (1).po"])
 def test_a_misnamed_file_is_reported(folder, name):
     """The name becomes the language's tag."""
-    polish(folder).rename(folder / name)
+    write_polish_catalogue(folder).rename(folder / name)
     assert "the language is unknown" in next(faults(folder))
 
 
 def test_a_changed_english_text_needs_a_new_translation(folder, load):
     """The old translation is kept as a fuzzy suggestion."""
-    path = polish(folder)
+    path = write_polish_catalogue(folder)
     (folder / SOURCE).write_text(TEMPLATE.replace("Hello", "Goodbye"), "utf-8")
     assert load("pl")["hello"] == "Goodbye {name}"
     update(folder, {})
@@ -176,7 +176,7 @@ def test_a_text_that_moves_to_the_other_catalogue_keeps_its_translation(folder, 
     organizers = folder.with_name("organizers")
     organizers.mkdir()
     (organizers / SOURCE).write_text(header, "utf-8")
-    paths = polish(folder), polish(organizers)
+    paths = write_polish_catalogue(folder), write_polish_catalogue(organizers)
     (folder / SOURCE).write_text(f"{header}\n\n{hello}", "utf-8")
     (organizers / SOURCE).write_text(f"{header}\n\n{tickets}", "utf-8")
     assert load("pl")["tickets"].format(count=5) == "5 biletów"
@@ -187,7 +187,7 @@ def test_a_text_that_moves_to_the_other_catalogue_keeps_its_translation(folder, 
 
 def test_texts_are_added_to_their_group_and_removed(folder, load):
     """Two branches that add texts to different groups do not conflict."""
-    path = polish(folder)
+    path = write_polish_catalogue(folder)
     update(
         folder, {"kit/save": {"en": ["Save"]}, "pages/yes": {"en": ["Yes"], "pl": ["Tak"]}, "pages/hello": {}}
     )
@@ -217,6 +217,6 @@ def test_every_text_is_the_same_after_a_round_trip_through_translate_toolkit(tmp
 @pytest.mark.parametrize("name", ["jp", "pt-BR", "pl copy", "._pl", "en", "root"])
 def test_a_misnamed_catalogue_adds_no_language(folder, monkeypatch, name):
     """Listing an unknown language would break every page that names the languages."""
-    shutil.copy(polish(folder), folder / f"{name}.po")
+    shutil.copy(write_polish_catalogue(folder), folder / f"{name}.po")
     monkeypatch.setattr(veltrix.texts, "_FOLDER", folder.parent)
     assert veltrix.texts._languages("attendees") == ("en", "pl")

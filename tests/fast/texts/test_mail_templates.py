@@ -179,7 +179,7 @@ def test_mails_of_notices_are_rendered_in_every_language(kind, language):
     mail = rendered(notice_data(kind, Person("Ada", "ada@example.org", language), of=offering))
     assert mail.message["subject"]
     assert mail.message["content-language"] == language
-    assert " ".join(mail.seen.split()).startswith(mail.text.splitlines()[0])
+    assert " ".join(mail.visible_text.split()).startswith(mail.text.splitlines()[0])
     assert mail.html.count('<a class="fill"') <= 1
 
 

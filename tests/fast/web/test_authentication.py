@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.house import EVENT, a_house, person, quick
+from tests.support.platform import EVENT, person, quick, running_platform
 from veltrix.adapters.memory import MemoryAccess
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
@@ -17,7 +17,7 @@ from veltrix.web.rate_limits import LocalBucketStore, RateLimiter
 from veltrix.web.requests import HttpRequest
 
 
-class Watch:
+class ManualClock:
     """A clock that is set by hand."""
 
     def __init__(self) -> None:
@@ -30,25 +30,25 @@ class Watch:
         return self.now_s
 
 
-def call_with(authorization: bytes | None) -> HttpRequest:
+def request_with(authorization: bytes | None) -> HttpRequest:
     """Return a request with this Authorization header."""
     headers = [] if authorization is None else [(b"authorization", authorization)]
     return HttpRequest({"method": "GET", "headers": headers}, None, {})  # type: ignore[arg-type]  # no body
 
 
-def a_key(*scopes: Scope):
+def create_key(*scopes: Scope):
     """Return a new API key's stored record and its token."""
     return new_api_key("acme", scopes, SystemEntropy(), SystemClock(), "laptop")
 
 
 def test_a_key_is_stored_as_a_hash():
-    stored, text = a_key(Scope.READ)
+    stored, text = create_key(Scope.READ)
     identity, secret = text.removeprefix("vk_").split("_", 1)
     assert stored.id == f"key_{identity}"
     assert secret not in repr(stored)
     assert len(secret) >= 43
     assert (stored.organizer, stored.scopes, stored.label) == ("acme", {Scope.READ}, "laptop")
-    assert a_key(Scope.READ)[1] != text
+    assert create_key(Scope.READ)[1] != text
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_key_is_stored_as_a_hash():
     ],
 )
 def test_write_scope_includes_read_and_check_in_is_separate(granted, required, is_allowed):
-    stored, _ = a_key(granted)
+    stored, _ = create_key(granted)
     if is_allowed:
         assert require_scope(stored, required) is stored
         return
@@ -75,32 +75,32 @@ def test_write_scope_includes_read_and_check_in_is_separate(granted, required, i
 
 async def test_only_the_correct_bearer_token_authenticates():
     access = MemoryAccess()
-    stored, text = a_key(Scope.READ)
+    stored, text = create_key(Scope.READ)
     await access.add(stored)
-    authenticator = Authenticator(access, Watch())
-    assert await authenticator.identify(call_with(None)) is None
-    assert await authenticator.identify(call_with(f"Bearer {text}".encode())) == stored
-    assert await authenticator.identify(call_with(f"bearer  {text} ".encode())) == stored
+    authenticator = Authenticator(access, ManualClock())
+    assert await authenticator.identify(request_with(None)) is None
+    assert await authenticator.identify(request_with(f"Bearer {text}".encode())) == stored
+    assert await authenticator.identify(request_with(f"bearer  {text} ".encode())) == stored
     wrong = text[:-1] + ("A" if text[-1] != "A" else "B")
     other = "vk_" + "0" * 32 + text[35:]
     for value in (f"Bearer {wrong}", f"Bearer {other}", f"Basic {text}", "Bearer", "Bearer vk_", text):
         with pytest.raises(Problem, match="unauthorized") as caught:
-            await authenticator.identify(call_with(value.encode()))
+            await authenticator.identify(request_with(value.encode()))
         assert dict(caught.value.headers)[b"www-authenticate"].startswith(b"Bearer")
 
 
 @given(st.binary(max_size=200))
 async def test_arbitrary_authorization_bytes_are_unauthorized(value):
     with pytest.raises(Problem, match="unauthorized"):
-        await Authenticator(MemoryAccess(), Watch()).identify(call_with(value))
+        await Authenticator(MemoryAccess(), ManualClock()).identify(request_with(value))
 
 
 async def test_revoked_key_stops_working_within_two_seconds():
-    access, clock = MemoryAccess(), Watch()
-    stored, text = a_key(Scope.READ)
+    access, clock = MemoryAccess(), ManualClock()
+    stored, text = create_key(Scope.READ)
     await access.add(stored)
     authenticator = Authenticator(access, clock)
-    request = call_with(f"Bearer {text}".encode())
+    request = request_with(f"Bearer {text}".encode())
     assert await authenticator.identify(request)
     await access.revoke(stored.id)
     assert await authenticator.identify(request)
@@ -110,7 +110,7 @@ async def test_revoked_key_stops_working_within_two_seconds():
 
 
 def test_limiter_allows_a_burst_and_then_the_rate_per_address():
-    clock = Watch()
+    clock = ManualClock()
     limiter = RateLimiter(clock, rate_per_s=2.0, burst=3.0, trusted=())
     assert [limiter.take("a") for _ in range(4)] == [0, 0, 0, 1]
     assert limiter.take("b") == 0
@@ -121,7 +121,7 @@ def test_limiter_allows_a_burst_and_then_the_rate_per_address():
 
 
 def test_limits_are_per_event_and_a_repeated_guess_counts_once():
-    clock = Watch()
+    clock = ManualClock()
     limiter = RateLimiter(clock, rate_per_s=1.0, burst=2.0, trusted=())
     assert [limiter.take("a", "evt_1", once="sumer") for _ in range(5)] == [0] * 5
     assert [limiter.take("a", "evt_1", once=guess) for guess in ("somer", "simmer", "sumer")] == [0, 1, 0]
@@ -134,7 +134,7 @@ def test_limits_are_per_event_and_a_repeated_guess_counts_once():
 
 
 def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
-    limiter = RateLimiter(Watch(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(10))
+    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(10))
     for number in range(100):
         limiter.take(f"10.0.0.{number}")
     assert len(limiter) == 10
@@ -158,41 +158,41 @@ def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
     ],
 )
 def test_forwarded_header_is_honoured_only_from_trusted_proxies(peer, forwarded, expected):
-    limiter = RateLimiter(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), 1.0, 1.0, trusted=("10.0.0.0/8",))
     headers = {b"x-forwarded-for": forwarded.encode()} if forwarded else {}
     assert limiter.address({"client": (peer, 1)}, headers) == expected
     assert limiter.address({"client": None}, {}) == ""
 
 
 async def test_rate_limited_client_gets_429_except_for_health_probes():
-    async with a_house(quick(rate_per_address_per_s=0.5, rate_burst_per_address=3.0)) as house:
-        responses = [await house.public.get("/v1/decisions/x") for _ in range(4)]
+    async with running_platform(quick(rate_per_address_per_s=0.5, rate_burst_per_address=3.0)) as platform:
+        responses = [await platform.public.get("/v1/decisions/x") for _ in range(4)]
         assert [response.status_code for response in responses] == [404, 404, 404, 429]
         assert 1 <= int(responses[-1].headers["retry-after"]) <= 2
-        assert (await house.public.get("/livez")).status_code == 200
+        assert (await platform.public.get("/livez")).status_code == 200
 
 
 async def test_a_key_registers_people_only_if_it_may_write():
     """Registering with a key bypasses sales windows and access codes."""
-    async with a_house() as house:
-        event = await house.open_event(access_codes=[{"code": "secret"}])
+    async with running_platform() as platform:
+        event = await platform.open_event(access_codes=[{"code": "secret"}])
         for scope, status in (("check-in", 403), ("read", 403), ("write", 201)):
-            client = house.client(await house.new_key(scope))
+            client = platform.client(await platform.new_key(scope))
             response = await client.post(f"/v1/events/{event}/registrations", json=person(scope))
             assert response.status_code == status, scope
 
 
 async def test_check_in_key_cannot_read_a_draft():
-    async with a_house() as house:
-        draft = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
-        door, reader = [house.client(await house.new_key(scope)) for scope in ("check-in", "read")]
+    async with running_platform() as platform:
+        draft = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
+        door, reader = [platform.client(await platform.new_key(scope)) for scope in ("check-in", "read")]
         assert (await door.get(f"/v1/events/{draft}")).status_code == 404
         assert (await reader.get(f"/v1/events/{draft}")).status_code == 200
 
 
 def test_conflicting_forwarding_headers_fall_back_to_the_peer_address():
     """A proxy sets one of the two headers and passes the other through, so a client could forge it."""
-    limiter = RateLimiter(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), 1.0, 1.0, trusted=("10.0.0.0/8",))
     scope = {"client": ("10.0.0.1", 5)}
     honest = {b"x-forwarded-for": b"198.51.100.7"}
     assert limiter.address(scope, honest) == "198.51.100.7"
@@ -202,16 +202,18 @@ def test_conflicting_forwarding_headers_fall_back_to_the_peer_address():
 
 async def test_code_guess_limit_spares_single_use_codes_and_other_events():
     """Many people may share one network address."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         codes = [{"code": "summer", "categories": ["std"]}]
         batch = {"key": "press", "count": 1, "categories": ["vip"]}
-        event = await house.open_event(access_codes=codes, code_batches=[batch])
-        other = await house.open_event(access_codes=codes)
-        listed = (await house.organizer.get(f"/v1/events/{event}/code-batches/press")).json()
+        event = await platform.open_event(access_codes=codes, code_batches=[batch])
+        other = await platform.open_event(access_codes=codes)
+        listed = (await platform.organizer.get(f"/v1/events/{event}/code-batches/press")).json()
         single = listed["codes"][0]["code"]
 
         async def try_code(code: str, event_id: str = event) -> int:
-            return (await house.public.post(f"/v1/events/{event_id}/codes", json={"code": code})).status_code
+            return (
+                await platform.public.post(f"/v1/events/{event_id}/codes", json={"code": code})
+            ).status_code
 
         assert {await try_code("summmer") for _ in range(limits.CODE_GUESSES_MAX + 5)} == {403}, "one mistake"
         assert await try_code("summer") == 200

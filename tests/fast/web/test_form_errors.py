@@ -13,7 +13,7 @@ API_NAME = re.compile(r"`|[a-z]_[a-z]|'(pools|categories|payment|days|code|choic
 NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
 
 
-def shown(code, language="en", field="/x", **params):
+def form_error(code, language="en", field="/x", **params):
     params = dict.fromkeys(NAMES, 5) | {"local_time": "2031-03-30T02:30"} | params
     return faults_of(invalid_body(FieldFault(field, code, params)), language)[field].replace("\xa0", " ")
 
@@ -23,8 +23,8 @@ def test_every_error_is_a_sentence_without_names_of_the_api(language):
     """An error begins with a capital or a quoted value, and ends with one full stop."""
     wrong = {}
     for code in texts(language, "faults").keys() - NOT_IN_FORMS:
-        text = shown(code, language)
-        is_english = text == shown(code)  # organizers' errors exist only in the console's languages
+        text = visible_texts(code, language)
+        is_english = text == visible_texts(code)  # organizers' errors exist only in the console's languages
         stop = texts("en" if is_english else language, "form_errors")["full_stop"]
         if text[0].islower() or not re.search(f"[^{stop}][{stop}]$", text) or API_NAME.search(text):
             wrong[code] = text
@@ -49,9 +49,12 @@ def test_every_error_is_a_sentence_without_names_of_the_api(language):
     ],
 )
 def test_fault_is_worded_as_a_complete_sentence(code, language, sentence):
-    assert shown(code, language) == sentence
+    assert form_error(code, language) == sentence
 
 
 def test_limits_of_amounts_are_not_given_in_cents():
     """The API counts minor units."""
-    assert shown("too_large", field="/amount_minor", most=100_000) == "This amount is too small or too large."
+    assert (
+        form_error("too_large", field="/amount_minor", most=100_000)
+        == "This amount is too small or too large."
+    )

@@ -12,15 +12,15 @@ from veltrix.web import headers
 from veltrix.web.headers import HeaderFault, Preference
 from veltrix.web.rate_limits import bare_address, forwarded_for
 
-BARE = st.text(st.characters(min_codepoint=0x21, max_codepoint=0x7E), min_size=1, max_size=60).filter(
+BARE_KEYS = st.text(st.characters(min_codepoint=0x21, max_codepoint=0x7E), min_size=1, max_size=60).filter(
     lambda text: not text.startswith('"')
 )
-SHOWN = st.text(st.characters(min_codepoint=0x20, max_codepoint=0x7E), min_size=1, max_size=60).filter(
-    str.strip
-)
+PRINTABLE_KEYS = st.text(
+    st.characters(min_codepoint=0x20, max_codepoint=0x7E), min_size=1, max_size=60
+).filter(str.strip)
 
 
-@given(BARE)
+@given(BARE_KEYS)
 def test_quoted_idempotency_key_equals_the_bare_key(key):
     """See RFC 8941."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"'
@@ -29,7 +29,7 @@ def test_quoted_idempotency_key_equals_the_bare_key(key):
     )
 
 
-@given(SHOWN, st.sampled_from(["", ";a=1", '; b="c"']))
+@given(PRINTABLE_KEYS, st.sampled_from(["", ";a=1", '; b="c"']))
 def test_a_quoted_key_may_hold_any_printable_character(key, parameters):
     """Parameters after the quoted string (RFC 8941) are not part of the key."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"' + parameters

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, person, quick, strong_key
+from tests.support.console.browsing import running_console
+from tests.support.platform import person, quick, running_platform, strong_key
 from veltrix.web.public_path import URL_ATTRIBUTES
 
 PUBLIC = "https://example.org/tickets"
@@ -14,12 +14,12 @@ _URLS = re.compile(rf' ({"|".join(URL_ATTRIBUTES)})="(/[^"]*)"')
 
 @pytest.mark.parametrize("forwarded_prefix", ["/tickets", ""])
 async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarded_prefix):
-    async with a_house(quick(base_url=PUBLIC)) as house:
-        event = await house.open_event()
+    async with running_platform(quick(base_url=PUBLIC)) as platform:
+        event = await platform.open_event()
 
         async def via_proxy(method, url, **kwargs):
             assert url.startswith("/tickets/"), f"{url} leads out of the path"
-            return await house.public.request(
+            return await platform.public.request(
                 method, forwarded_prefix + url.removeprefix("/tickets"), **kwargs
             )
 
@@ -38,7 +38,7 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
         order_page = await via_proxy("GET", response.headers["location"])
         assert "Ada" in order_page.text
         assert "Path=/tickets/e/" in order_page.headers["set-cookie"]
-        api = await house.organizer.post(
+        api = await platform.organizer.post(
             f"{forwarded_prefix}/v1/events/{event}/registrations", json=person("Bo")
         )
         assert api.status_code == 201, api.text
@@ -46,24 +46,24 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
 
 
 async def test_202_response_has_the_prefix_in_header_and_body():
-    async with a_house(quick(base_url=PUBLIC)) as house:
-        event = await house.open_event()
-        await house.pause()
-        house.service.reconfigure(quick(base_url=PUBLIC, wait_default_s=0.01))
-        response = await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
+    async with running_platform(quick(base_url=PUBLIC)) as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        platform.service.reconfigure(quick(base_url=PUBLIC, wait_default_s=0.01))
+        response = await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
         assert response.status_code == 202
         assert response.headers["location"].startswith("/tickets/v1/decisions/")
         assert response.json()["location"] == response.headers["location"]
 
 
 async def test_user_text_that_looks_like_a_link_is_not_prefixed():
-    async with a_house(quick(base_url=PUBLIC)) as house:
-        event = await house.open_event(title='Look: href="/e/1"')
-        assert "href=&#34;/e/1&#34;" in (await house.public.get(f"/e/{event}")).text
+    async with running_platform(quick(base_url=PUBLIC)) as platform:
+        event = await platform.open_event(title='Look: href="/e/1"')
+        assert "href=&#34;/e/1&#34;" in (await platform.public.get(f"/e/{event}")).text
 
 
 async def test_console_sign_in_works_under_the_prefix():
-    async with a_console(quick(base_url="http://example.org/tickets")) as (_, _sign_ins, browser):
+    async with running_console(quick(base_url="http://example.org/tickets")) as (_, _sign_ins, browser):
         member = await browser()
         assert member.page.url.path == "/tickets/console"
         assert "/tickets/console/events/new" in member.page.text

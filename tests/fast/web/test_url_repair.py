@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.web.url_repair import lenient_query, repair_url
 
 HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
@@ -19,7 +19,7 @@ TRACKING = [
 ]
 
 
-def means(path: str, query: str = "") -> tuple[str, str]:
+def repaired(path: str, query: str = "") -> tuple[str, str]:
     """Return the path and query after repair."""
     scope = repair_url({"path": path, "query_string": query.encode()})
     return scope["path"], scope["query_string"].decode()
@@ -27,17 +27,17 @@ def means(path: str, query: str = "") -> tuple[str, str]:
 
 @pytest.mark.parametrize("query", TRACKING)
 async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(query):
-    async with a_house() as house:
-        event = await house.open_event(slug="autumn")
-        link = (await house.register(event)).json()["link"]
-        choice = house.signer.choice("acme", "0" * 32, "reminder")
+    async with running_platform() as platform:
+        event = await platform.open_event(slug="autumn")
+        link = (await platform.register(event)).json()["link"]
+        choice = platform.signer.choice("acme", "0" * 32, "reminder")
         pages = ["/", "/docs", f"/e/{event}", "/e/acme/autumn", f"/r/{link}", f"/r/{link}/change"]
         for path in [*pages, f"/r/{link}/mail", f"/u/acme/reminder/{choice}"]:
             for variant, language in ((query, "en"), (f"lang=de&{query}", "de")):
-                response = await house.public.get(f"{path}?{variant}", headers=HTML)
+                response = await platform.public.get(f"{path}?{variant}", headers=HTML)
                 assert response.status_code == 200, (path, variant)
                 assert response.headers["content-language"] == language
-        strict = await house.organizer.get(f"/v1/events?{query}")
+        strict = await platform.organizer.get(f"/v1/events?{query}")
         assert strict.status_code == 400
 
 
@@ -51,22 +51,22 @@ async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(qu
     ],
 )  # fmt: skip
 def test_extra_slashes_case_and_trailing_punctuation_are_repaired(path):
-    assert means(path) == ("/e/acme/autumn", "")
+    assert repaired(path) == ("/e/acme/autumn", "")
 
 
 def test_query_embedded_in_the_path_is_recovered():
-    assert means(f"/r/{LINK}?lang=de") == (f"/r/{LINK}", "lang=de")
-    assert means(f"/r/{LINK}%3Flang%3Dde", "x=1") == (f"/r/{LINK}", "x=1&lang=de")
-    assert means("/e/acme/autumn&utm_source=x") == ("/e/acme/autumn", "utm_source=x")
+    assert repaired(f"/r/{LINK}?lang=de") == (f"/r/{LINK}", "lang=de")
+    assert repaired(f"/r/{LINK}%3Flang%3Dde", "x=1") == (f"/r/{LINK}", "x=1&lang=de")
+    assert repaired("/e/acme/autumn&utm_source=x") == ("/e/acme/autumn", "utm_source=x")
 
 
 def test_unicode_dashes_in_a_slug_become_hyphens():
-    assert means("/e/acme/dev\u2010days\u20132027") == ("/e/acme/dev-days-2027", "")
+    assert repaired("/e/acme/dev\u2010days\u20132027") == ("/e/acme/dev-days-2027", "")
 
 
 @pytest.mark.parametrize("path", ["/", "/admin", "/assets/kit.css", "/livez/", "/V1/events", "/e"])
 def test_urls_of_non_pages_are_unchanged(path):
-    assert means(path, "a=b") == (path, "a=b")
+    assert repaired(path, "a=b") == (path, "a=b")
 
 
 @pytest.mark.parametrize(
@@ -77,25 +77,25 @@ def test_malformed_query_is_parsed_leniently_and_the_first_value_wins(query):
 
 
 async def test_mangled_links_open_their_pages():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = await house.register(event)
-        choice = house.signer.choice("acme", "0" * 32, "reminder")
-        await house.pause()
-        waiting = await house.register(event, prefer="respond-async")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = await platform.register(event)
+        choice = platform.signer.choice("acme", "0" * 32, "reminder")
+        await platform.pause()
+        waiting = await platform.register(event, prefer="respond-async")
         receipt = waiting.headers["location"].rpartition("/")[2]
         for path in (f"/r/{created.json()['link']}", f"/d/{receipt}", f"/u/acme/reminder/{choice}"):
             for variant in (path, path.upper(), f"{path}/", f"{path}.", f"{path}%3E"):
-                response = await house.public.get(f"{variant}?lang=DE-at", headers=HTML)
+                response = await platform.public.get(f"{variant}?lang=DE-at", headers=HTML)
                 assert response.status_code == 200, variant
                 assert response.headers["content-language"] == "de"
 
 
 async def test_a_form_may_be_sent_to_a_mangled_address():
     """A mail client's unsubscribe button posts to the link unchanged, and follows no redirect."""
-    async with a_house() as house:
-        choice = house.signer.choice("acme", "0" * 32, "reminder")
-        response = await house.public.post(
+    async with running_platform() as platform:
+        choice = platform.signer.choice("acme", "0" * 32, "reminder")
+        response = await platform.public.post(
             f"/u/acme/reminder/{choice}/", data={"List-Unsubscribe": "One-Click"}
         )
         assert response.status_code == 200
@@ -106,9 +106,9 @@ async def test_a_form_may_be_sent_to_a_mangled_address():
     "query", ["seats=x", "seats=-1", "seats=999999999", "seats=", "lang=xx", "lang=", "done=x", "seats=2."]
 )
 async def test_invalid_query_values_fall_back_to_defaults(query):
-    async with a_house() as house:
-        event = await house.open_event(categories=[{"key": "std", "price": {"amount_minor": 2500}}])
-        page = await house.public.get(f"/e/{event}?{query}", headers=HTML)
+    async with running_platform() as platform:
+        event = await platform.open_event(categories=[{"key": "std", "price": {"amount_minor": 2500}}])
+        page = await platform.public.get(f"/e/{event}?{query}", headers=HTML)
         assert page.status_code == 200
         assert page.headers["content-language"] == "en"
         assert f'name="n.std" value="{2 if "2" in query else 1}"' in page.text
@@ -118,8 +118,8 @@ async def test_invalid_query_values_fall_back_to_defaults(query):
     "path", ["/admin", "/e/acme/none", "/r/r1none", "/u/acme/reminder/u1", "/e", "/x/y/z"]
 )
 async def test_browser_gets_a_localized_404_page(path):
-    async with a_house() as house:
-        page = await house.public.get(path, headers=HTML | {"accept-language": "de-AT,de;q=0.9"})
+    async with running_platform() as platform:
+        page = await platform.public.get(path, headers=HTML | {"accept-language": "de-AT,de;q=0.9"})
         assert page.status_code == 404
         assert page.headers["content-type"].startswith("text/html")
         assert 'href="/?lang=de"' in page.text
@@ -138,16 +138,16 @@ async def test_browser_gets_a_localized_404_page(path):
     ],
 )
 async def test_api_paths_and_non_html_clients_get_problem_json(path, accept):
-    async with a_house() as house:
-        response = await house.public.get(path, headers={"accept": accept})
+    async with running_platform() as platform:
+        response = await platform.public.get(path, headers={"accept": accept})
         assert response.headers["content-type"] == "application/problem+json"
         assert response.json()["status"] == response.status_code
 
 
 @pytest.mark.parametrize("button", ["confirm", "cancel"])
 async def test_get_on_an_action_url_redirects_to_the_registration(button):
-    async with a_house() as house:
-        link = (await house.register(await house.open_event())).json()["link"]
-        assert (await house.public.post(f"/v1/registrations/{link}/cancel")).is_success
-        response = await house.public.get(f"/r/{link}/{button}?lang=de", headers=HTML)
+    async with running_platform() as platform:
+        link = (await platform.register(await platform.open_event())).json()["link"]
+        assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).is_success
+        response = await platform.public.get(f"/r/{link}/{button}?lang=de", headers=HTML)
         assert (response.status_code, response.headers["location"]) == (303, f"/r/{link}?lang=de")

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import dataclass, field
 
-from tests.support.house import POLL_S, person
+from tests.support.platform import POLL_S, person
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.encoding.public_facts import is_public
 
@@ -35,31 +35,31 @@ class ChangeReader:
         return self.changes
 
 
-async def dispute(house, event, payment):
+async def dispute(platform, event, payment):
     data = ChangeData("acme", event, dispute=PublicDispute(payment, "reg_1", True, 100, "EUR"))
-    await house.service.base.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
+    await platform.service.base.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
 
 
-async def sell_while_reading(house, reader, events, numbers):
+async def sell_while_reading(platform, reader, events, numbers):
     """Register a buyer and report a dispute twice for each number, concurrently, while `reader` pages."""
 
     async def buy(number):
         event = events[number % len(events)]
-        assert (await house.register(event, person(f"P{number}"))).status_code == 201
-        await asyncio.gather(*(dispute(house, event, f"pay_{number}") for _ in range(2)))
+        assert (await platform.register(event, person(f"P{number}"))).status_code == 201
+        await asyncio.gather(*(dispute(platform, event, f"pay_{number}") for _ in range(2)))
 
     writers = asyncio.gather(*map(buy, numbers))
     while not writers.done():
-        await reader.read_page(house.organizer)
+        await reader.read_page(platform.organizer)
         await asyncio.sleep(POLL_S)
     await writers
 
 
-async def assert_complete(house, reader, disputes):
+async def assert_complete(platform, reader, disputes):
     """Assert that the reader received every public fact once and in order, and each dispute once."""
-    changes = await reader.catch_up(house.organizer)
-    for partition in range(house.log.identity.partitions):
-        facts = await house.ledger.facts(partition, 0, 10_000)
+    changes = await reader.catch_up(platform.organizer)
+    for partition in range(platform.log.identity.partitions):
+        facts = await platform.ledger.facts(partition, 0, 10_000)
         expected = [
             (f"{partition}-{numbered.seq}", getattr(numbered.fact.registration, "id", numbered.fact.event))
             for numbered in facts

@@ -10,23 +10,23 @@ from tests.support.api.walking import with_stripe
 from tests.support.console.browsing import mails
 from tests.support.draws import open_draw
 from tests.support.filling.organizers import picture
-from tests.support.house import EVENT, POLL_S, person
 from tests.support.invoices.business import COMPANY, SELLER
-from tests.support.messaging.bounces import NOTICE, dsn, failed
+from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
 from tests.support.payments import refunds, shop
-from tests.support.payments.questions import Treasurer, statement
-from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.questions import StatementImporter, statement
+from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from tests.support.planning import CALIBRATION
+from tests.support.platform import EVENT, POLL_S, person
+from tests.support.seats import THEATRE, moves
 from tests.support.series.bookings import booking
 from tests.support.series.date_changes import registration
-from tests.support.series.passes import OFFER, a_card
+from tests.support.series.passes import OFFER, buy_pass
 from tests.support.series.series import dates
 from tests.support.site.camp import CAMP, PDF, child, family
 from tests.support.site.links import link_in
-from tests.support.site.my_tickets import combined_proofs
+from tests.support.site.my_tickets import ticket_link_tokens
 from tests.support.slots import MUSEUM, visit
-from tests.support.spots import THEATRE, moves
 from veltrix.encoding.encryption import Person
 from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
 from veltrix.planning.store import save_calibration
@@ -44,18 +44,18 @@ async def events(walk):
     for name in "sharePreview", "endPreview", "saveEventBranding", "saveEventPrintDesign", "saveShortAddress":
         await walk(name)
     await walk("startMeasurement")
-    await save_calibration(walk.house.documents, CALIBRATION)
+    await save_calibration(walk.platform.documents, CALIBRATION)
     await walk.read("getPlan")
     for name in "saveInvoicePrefix", "openEvent", "closeEvent", "cancelEvent":
         await walk(name)
     await walk(
         "deleteEvent",
-        event=(await walk.house.organizer.post("/v1/events", json=EVENT | {"slug": "b"})).json()["id"],
+        event=(await walk.platform.organizer.post("/v1/events", json=EVENT | {"slug": "b"})).json()["id"],
     )
 
 
 async def event_parts(walk):
-    walk.params["event"] = (await walk.house.organizer.post("/v1/events", json=EVENT)).json()["id"]
+    walk.params["event"] = (await walk.platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
     for name, parameter, identity, other in [
         ("Category", "category", "key", {"key": "child"}),
         ("AccessCode", "code", "id", {"code": "PRESS-2031"}),
@@ -68,9 +68,9 @@ async def event_parts(walk):
 
 
 async def answer_files(walk):
-    event = await walk.house.open_event(**CAMP)
+    event = await walk.platform.open_event(**CAMP)
     answer = (await walk("uploadAnswerFile", PDF, event=event))["answer"]
-    created = (await walk.house.register(event, family(child(consent=answer), child("Ben")))).json()[
+    created = (await walk.platform.register(event, family(child(consent=answer), child("Ben")))).json()[
         "registration"
     ]
     await walk.read("getAnswerFileSummary", "downloadAnswerFiles")
@@ -81,13 +81,13 @@ async def answer_files(walk):
 async def days(walk):
     rule = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": rule["starts_at"], "ends_at": "2031-10-18T22:00"}
-    walk.params["event"] = await walk.house.open_event(**TERMS, **times, days=rule)
+    walk.params["event"] = await walk.platform.open_event(**TERMS, **times, days=rule)
     await walk.register("Ada", payment="transfer")
     await walk.read("getDayImpact", "listAttendance", "getCancellationImpact", day="day-2")
     await walk("moveDay", other={"starts_at": "2031-10-13T19:00", "ends_at": "2031-10-13T22:00"}, day="day-2")
     await walk("cancelDay", other={"refund": False})
-    walk.params["event"] = await walk.house.open_event(**MUSEUM)
-    await walk.house.register(walk.params["event"], visit("Ada", "entry/1", "roof/1"))
+    walk.params["event"] = await walk.platform.open_event(**MUSEUM)
+    await walk.platform.register(walk.params["event"], visit("Ada", "entry/1", "roof/1"))
     await walk.read("listSlots", "listSlotBookings")
     await walk("cancelSlots", other={"slots": ["tour/2"]})
     await walk.read("getRescheduleImpact")
@@ -95,7 +95,7 @@ async def days(walk):
 
 
 async def reserved_seats(walk):
-    walk.params["event"] = await walk.house.open_event(**THEATRE)
+    walk.params["event"] = await walk.platform.open_event(**THEATRE)
     await walk.register("Ada")
     await walk("changeSpots", other=moves("C/2"))
     await walk.read("getSpots")
@@ -106,7 +106,7 @@ async def registrations(walk):
         *EVENT["categories"],
         {"key": "lunch", "title": "Lunch", "addon_to": [], "price": OFFER["price"]},
     ]
-    event = await walk.house.open_event(**ROOMY, **TERMS, categories=categories)
+    event = await walk.platform.open_event(**ROOMY, **TERMS, categories=categories)
     created = await walk("register", person(payment="transfer"), person("Bo"), public=True, event=event)
     await walk("extendRegistration", other={"ttl_s": 800}, ref=created["registration"]["id"])
     await walk("confirmRegistration", other={"external_ref": "4711"})
@@ -129,7 +129,7 @@ async def registrations(walk):
 
 
 async def applications(walk):
-    walk.params["event"] = await walk.house.open_event(needs_approval=True)
+    walk.params["event"] = await walk.platform.open_event(needs_approval=True)
     await walk.register("Fay")
     await walk("approveRegistration")
     await walk.register("Gus")
@@ -137,7 +137,7 @@ async def applications(walk):
 
 
 async def draws(walk):
-    draw = await open_draw(walk.house)
+    draw = await open_draw(walk.platform)
     await draw.make_beacon_overdue()
     await walk("giveUpBeacon", event=draw.event)
     await draw.finish()
@@ -145,18 +145,18 @@ async def draws(walk):
 
 
 async def holders(walk):
-    walk.params["event"] = await walk.house.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TERMS)
     link = (await walk.register("Ed", seats=2, payment="at_door"))["link"]
     await walk("askForAddress", {"email": "edward@example.org"}, public=True, ref=link)
-    proof = link_in(mails(walk.house)[-1][1]).removeprefix("/a/")
+    proof = link_in(mails(walk.platform)[-1][1]).removeprefix("/a/")
     link = (await walk("confirmAddress", public=True, proof=proof))["link"]
     offer = await walk("offerTicket", {"seat": 2}, public=True, ref=link)
     await walk.read("getOffer", offer=offer["offer"])
     await walk("acceptOffer", CY, BO, public=True, offer=offer["offer"])
-    await walk.house.service.base.combined_mails.send(
+    await walk.platform.service.base.combined_mails.send(
         "acme", walk.params["event"], Person("Cy", "cy@example.org")
     )
-    (proof,) = combined_proofs(walk.house)
+    (proof,) = ticket_link_tokens(walk.platform)
     await walk.read("getMailboxTickets", proof=proof)
     await walk("liftMailLimit", public=True, proof=proof)
     for name in "sendTickets", "sendMyTickets":
@@ -164,7 +164,7 @@ async def holders(walk):
 
 
 async def door(walk):
-    walk.params["event"] = await walk.house.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TERMS)
     created = (await walk.register("Ada", payment="at_door"))["registration"]
     cash = {"registration": created["id"], "amount_minor": 2500, "scan_id": "scan-0001"}
     await walk("recordDoorPayment", cash, cash | {"amount_minor": 1})
@@ -172,7 +172,7 @@ async def door(walk):
     await walk("checkIn", scan, scan | {"undo": True})
     sale = {"category": "std", "scan_id": "scan-0003", "paid": True}
     await walk("registerWalkIn", sale, sale | {"category": "vip"})
-    walk.params["event"] = await walk.house.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TERMS)
     basket = {"seats": [{"category": "std"}] * 2, "scan_id": "scan-0004", "paid_by": "terminal"}
     sold = await walk("sellAtDoor", basket, basket | {"paid_by": "at_door"})
     await walk("refundAtDoor", *({"ticket": code, "scan_id": "scan-0005"} for code in sold["codes"]))
@@ -186,7 +186,7 @@ async def door(walk):
 
 async def jobs(walk):
     rows = [json.dumps(person(name)) for name in ("Ada", "Bo")]
-    await walk("importRegistrations", *rows, event=await walk.house.open_event())
+    await walk("importRegistrations", *rows, event=await walk.platform.open_event())
     await walk.read("readSeatingPlan", body="Row,Seat\nA,1\n")
     upload = await walk("uploadList", "name,email\nCy,cy@example.org\n")
     columns = {"columns": {"A": "name", "B": "email"}, "category": "std"}
@@ -231,7 +231,7 @@ async def messaging(walk):
     await walk.read("listTemplates", "getTemplate", "previewTemplate")
     await walk("testTemplate")
     await walk("removeTemplate")
-    message = await walk("createMessage", event=await walk.house.open_event())
+    message = await walk("createMessage", event=await walk.platform.open_event())
     await walk("changeMessage", message=message["message"]["id"])
     await walk.read("listMessages", "getMessage", "previewMessage", "findEarlierPeople")
     await walk("testMessage")
@@ -239,38 +239,40 @@ async def messaging(walk):
 
 
 async def invitations(walk):
-    walk.params["event"] = event = await walk.house.open_event()
+    walk.params["event"] = event = await walk.platform.open_event()
     await walk.read("previewInvitations")
     await walk("invite")
     await walk("remindInvitees")
     await walk.read("listInvitations", "exportInvitations")
-    (newest, _) = (await walk.house.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
+    (newest, _) = (await walk.platform.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
     await walk("declineInvitation", public=True, invitation=newest["url"].rpartition("/")[2])
     await walk.read("getInvitation")
     await walk("revokeInvitation", invitee="1")
 
 
 async def bounces(walk):
-    walk.params["event"] = event = await walk.house.open_event()
-    stored = await walk.house.ledger.registration((await walk.register("Ada"))["registration"]["id"])
+    walk.params["event"] = event = await walk.platform.open_event()
+    stored = await walk.platform.ledger.registration((await walk.register("Ada"))["registration"]["id"])
     kind, key_id = "registration.confirmed", stored.box.key_id
     notice = Notice(
         id=NOTICE, organizer="acme", event=event, partition=0, seq=1, kind=kind, registration=stored.id,
         recipient=stored.person, channel="email", key_id=key_id, created_ms=1,
     )  # fmt: skip
-    await walk.house.notices.record(0, 0, 1, Planned(notices=[notice]))
-    assert (await walk("reportBounce", dsn(failed())))["suppressed"]
+    await walk.platform.notices.record(0, 0, 1, Planned(notices=[notice]))
+    assert (await walk("reportBounce", dsn(recipient_status())))["suppressed"]
     await walk.read("listBounces", "listNotices", "getNotice", notice=NOTICE)
 
 
 async def series(walk):
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-    first = await walk.house.open_event(**times, **ROOMY, payment={"at_door": True}, returning=True)
+    first = await walk.platform.open_event(**times, **ROOMY, payment={"at_door": True}, returning=True)
     created = await walk("createSeries", {"event": first, "rule": "FREQ=WEEKLY;COUNT=4"})
     await walk("changeSeries", {"changeable_until": 24}, series=created["id"])
-    event_ids = [occurrence["event"] for occurrence in await dates(walk.house, created["id"])]
+    event_ids = [occurrence["event"] for occurrence in await dates(walk.platform, created["id"])]
     link = (await walk("bookDates", booking(event_ids[:2]), public=True))["dates"][0]["link"]
-    await walk("recordDatesPayment", {"amount_minor": 5000}, ref=(await registration(walk.house, link))["id"])
+    await walk(
+        "recordDatesPayment", {"amount_minor": 5000}, ref=(await registration(walk.platform, link))["id"]
+    )
     await walk.read("listDatesTogether", "listSeries", "getSeries", "listSeriesDates", "getSeriesMoney")
     await walk.read("exportSeries")
     await walk.read("getPublicSeries", "listPublicSeriesDates", organizer="acme")
@@ -281,17 +283,17 @@ async def series(walk):
     link = (await walk.register("Bo"))["link"]
     await walk.read("listOtherDates")
     await walk("takeOtherDate", {"event": event_ids[1]}, public=True, ref=link)
-    link = await a_card(walk.house, (await walk("offerCard", OFFER))["event"], "Cy")
+    link = await buy_pass(walk.platform, (await walk("offerCard", OFFER))["event"], "Cy")
     await walk("useCard", {"event": event_ids[2]}, public=True, ref=link)
     await walk.read("readCard", "getCards")
-    await walk("correctCard", other={"more": 2}, ref=(await registration(walk.house, link))["id"])
+    await walk("correctCard", other={"more": 2}, ref=(await registration(walk.platform, link))["id"])
     await walk("withdraw", public=True, ref=link)
     await walk("changeLaterDates", {"event": event_ids[3], "what": "cancel"})
     await walk("deleteSeries")
 
 
 async def bank_statements(walk):
-    walk.params["event"] = await walk.house.open_event(**ROOMY, **TERMS)
+    walk.params["event"] = await walk.platform.open_event(**ROOMY, **TERMS)
     columns = {"columns": {"A": "day", "B": "amount", "E": "text"}}
     for day, (send, upload, record_upload, question_name) in [
         (1, ("importPayments", "uploadPayments", "recordUploadedPayments", "QuestionedPayment")),
@@ -304,7 +306,7 @@ async def bank_statements(walk):
         await walk.read("getUploadedPayments" if day == 1 else "getUploadedBankStatement")
         await walk(record_upload, columns)
         await walk(send, statement(row.replace("-01-", "-02-").replace("25.00", "7.00")))
-        (question,) = await Treasurer(walk.house).questions()
+        (question,) = await StatementImporter(walk.platform).questions()
         await walk.read("listPaymentQuestions", "listAllPaymentQuestions")
         await walk(dismiss, payment=question["id"])
         await walk(reopen)
@@ -312,9 +314,9 @@ async def bank_statements(walk):
 
 
 async def bank_refunds(walk):
-    await walk.house.organizer.put("/v1/invoice-details", json=SELLER)
+    await walk.platform.organizer.put("/v1/invoice-details", json=SELLER)
     categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = event = await walk.house.open_event(**TERMS, categories=categories)
+    walk.params["event"] = event = await walk.platform.open_event(**TERMS, categories=categories)
     created = (await walk.register("Ada", payment="transfer"))["registration"]
     await walk("writeInvoice", {"buyer": COMPANY})
     payment = (await walk("recordPayment", other={"amount_minor": 1}))["payment"]
@@ -324,13 +326,13 @@ async def bank_refunds(walk):
     await walk.read(
         "getPayment", "getRefund", "pollChanges", payment=payment, refund=refunded["refunds"][0]["id"]
     )
-    await Office(walk.house, event).cancel(created)
+    await RefundFileClient(walk.platform, event).cancel(created)
     await walk("returnMoney", other={"keep": True})
     await walk("saveRefundAccount")
     await walk.read(
         "getRefundAccount", "listTransferRefunds", "getRestoreTasks", "listInvoices", "listJournal"
     )
-    row, *_ = (await walk.house.organizer.get("/v1/journal")).json()["items"]
+    row, *_ = (await walk.platform.organizer.get("/v1/journal")).json()["items"]
     await walk.read("getJournalTotals", "listJournalPayments", "listProviderJournal")
     await walk.read("getOrder", "listOrderJournal", order=row["order"])
     await walk("confirmTransferRefunds")
@@ -354,29 +356,29 @@ async def legal_texts(walk):
 
 
 async def online_payments(walk):
-    house, provider = walk.house, walk.provider
+    platform, provider = walk.platform, walk.provider
     await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_live_1"})
-    event = await house.open_event(**shop.TERMS)
-    registration_id, link = await shop.bought(house, event)
+    event = await platform.open_event(**shop.TERMS)
+    registration_id, link = await shop.create_held_order(platform, event)
     payment = (await walk("payOnline", public=True, ref=link))["id"]
     provider.pay(payment)
-    await shop.noticed(house, payment)
-    await shop.came(house, registration_id, "confirmed")
+    await shop.send_payment_webhook(platform, payment)
+    await shop.wait_for_status(platform, registration_id, "confirmed")
     await walk("refundOnlinePayment", {"payment": payment, "amount_minor": 100}, ref=registration_id)
-    await refunds.failed(house, provider, event, payment)
+    await refunds.fail_first_refund(platform, provider, event, payment)
     await walk.read("getPayment", "pollChanges", payment=payment)
     await walk.read("getPaymentAccount", "getOnlinePayments", "listOnlinePayments", event=event)
     await walk.read("listOnlinePaymentProblems", "getUnsentRefunds", event=event)
     await walk("dismissOnlinePaymentProblem", event=event, payment=payment)
-    now_ms = house.clock.now_ms()
+    now_ms = platform.clock.now_ms()
     excess = Unaccounted(UnaccountedKind.EXCESS_REFUND, payment, "stripe", "re_1", 100, "EUR", now_ms)
-    await house.service.base.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
+    await platform.service.base.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
     await walk.read("listUnaccountedPayments", "getWaitingRefunds")
     await walk("settleUnaccountedPayment", {"action": "handled"}, payment=derived_id("excess"))
     await walk("checkPaymentAccount")
     await walk("continueAccountCheck")
     await walk.read("getAccountCheck")
-    await house.service.base.stores.payments.update(
+    await platform.service.base.stores.payments.update(
         "acme", payment, lambda value: msgspec.structs.replace(value, account=""), now_ms
     )
     await walk("markTestPayment", event=event, payment=payment)
@@ -394,13 +396,13 @@ SCENARIOS = (
 
 
 async def queues_and_codes(walk):
-    house = walk.house
+    platform = walk.platform
     batch = {"key": "press", "count": 2, "discount": {"percent": 50}}
-    walk.params["event"] = event = await house.open_event(code_batches=[batch])
+    walk.params["event"] = event = await platform.open_event(code_batches=[batch])
     await walk.read("getCodeBatch", batch="press")
-    codes = (await house.organizer.get(f"/v1/events/{event}/code-batches/press")).json()["codes"]
+    codes = (await platform.organizer.get(f"/v1/events/{event}/code-batches/press")).json()["codes"]
     await walk.read("checkCode", body={"code": codes[0]["code"]})
-    queued = await house.register(event, prefer="respond-async")
+    queued = await platform.register(event, prefer="respond-async")
     await walk.read("getDecision", "watchDecision", token=queued.headers["location"].rpartition("/")[2])
     await walk.register("Bo")
     await walk.read("watchSeats", "watchRegistration", "live", "ready", "watchEvent")
@@ -408,29 +410,29 @@ async def queues_and_codes(walk):
 
 @with_stripe
 async def documents_and_payouts(walk):
-    house, double = walk.house, walk.provider
+    platform, double = walk.platform, walk.provider
     account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
-    assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
-    await house.organizer.put("/v1/invoice-details", json=SELLER)
+    assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
+    await platform.organizer.put("/v1/invoice-details", json=SELLER)
     categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = await house.open_event(**shop.TERMS, categories=categories)
+    walk.params["event"] = await platform.open_event(**shop.TERMS, categories=categories)
     for name in "Ada", "Bo":
         link = (await walk.register(name))["link"]
         path = f"/v1/registrations/{walk.params['ref']}"
-        while not (await house.organizer.post(f"{path}/online-payments")).json()["url"]:  # noqa: ASYNC110 - polls
+        while not (await platform.organizer.post(f"{path}/online-payments")).json()["url"]:  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)
         double.pay(list(double.payments)[-1])
         while double.notices:
             *_, content = double.notices.pop()
-            signature = {"stripe-signature": double.signature(content, house.clock.now_ms() / 1000)}
-            await house.public.post("/payment-notices/stripe/acme", content=content, headers=signature)
-        await shop.came(house, walk.params["ref"], "confirmed")
+            signature = {"stripe-signature": double.signature(content, platform.clock.now_ms() / 1000)}
+            await platform.public.post("/payment-notices/stripe/acme", content=content, headers=signature)
+        await shop.wait_for_status(platform, walk.params["ref"], "confirmed")
         double.pay_out("EUR")
     await walk.read("listPayouts", "comparePayments", "getPaymentBooks", "downloadPaymentBooks")
     await walk.read("getPayout", "downloadPayout", payout=double.payouts[0].id)
-    invoice = (await house.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})).json()["items"][0]
+    invoice = (await platform.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})).json()["items"][0]
     await walk.read("getInvoiceFile", "getElectronicInvoice", invoice=str(invoice["id"]))
-    ticket = (await registration(house, link))["seats"][0]["ticket"]
+    ticket = (await registration(platform, link))["seats"][0]["ticket"]
     await walk.read("printBadge", query={"ticket": ticket})
     await walk.read("printCertificates", query={"checked_in": "false"})
     await walk.read("printBadges", "printAttendanceList", "printAnswers", "previewPrint", "downloadReport")

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import uvicorn
 
-from tests.support.house import House, person, quick
+from tests.support.platform import Platform, person, quick
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
@@ -35,15 +35,15 @@ class Server:
     notice: str
 
 
-async def _furnish(house: House, url: str) -> Server:
+async def _add_sample_data(platform: Platform, url: str) -> Server:
     """Create an open event with registrations in several states, a webhook endpoint and a notice."""
-    house.key = await house.new_key(*Scope)
-    house.organizer = house.client(house.key)
+    platform.key = await platform.new_key(*Scope)
+    platform.organizer = platform.client(platform.key)
     questions = [
         {"key": "diet", "label": "Diet?", "scope": "seat"},
         {"key": "news", "label": "?", "kind": "boolean"},
     ]
-    event = await house.open_event(
+    event = await platform.open_event(
         slug="fair",
         pools=[{"key": "main", "capacity": 6}],
         waitlist={"size": 50_000},
@@ -51,21 +51,21 @@ async def _furnish(house: House, url: str) -> Server:
         form={"version": 1, "questions": questions},
         seats_per_registration=50,
     )
-    responses = [await house.register(event, person(f"P{number}", 2)) for number in range(8)]
+    responses = [await platform.register(event, person(f"P{number}", 2)) for number in range(8)]
     people = [response.json() for response in responses]
     for body in people[:2]:
-        await house.public.post(f"/v1/registrations/{body['link']}/confirm")
-    late = await house.register(event, person("Late"), prefer="respond-async")
-    created = await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
+        await platform.public.post(f"/v1/registrations/{body['link']}/confirm")
+    late = await platform.register(event, person("Late"), prefer="respond-async")
+    created = await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
-    name, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), house.clock.now_ms()
+    name, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), platform.clock.now_ms()
     notice = Notice(name, "acme", event, 0, 1, "event.opened", "", endpoint_id, WEBHOOK, "", now_ms)
-    await house.notices.record(0, 0, 1, Planned([notice]))
-    refused = await house.register(event, person("Many", 50) | {"form_version": 9}, prefer="respond-async")
+    await platform.notices.record(0, 0, 1, Planned([notice]))
+    refused = await platform.register(event, person("Many", 50) | {"form_version": 9}, prefer="respond-async")
     return Server(
         url,
-        house.key,
+        platform.key,
         event,
         [body["link"] for body in people],
         [body["registration"]["id"] for body in people],
@@ -76,7 +76,7 @@ async def _furnish(house: House, url: str) -> Server:
     )
 
 
-class _Running(threading.Thread):
+class _ServerThread(threading.Thread):
     """A thread that runs the server in its own event loop."""
 
     def __init__(self) -> None:
@@ -90,11 +90,11 @@ class _Running(threading.Thread):
 
     async def _serve(self) -> None:
         settings = quick(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
-        house = House(settings, console=ConsolePorts(MemoryMembers()))
-        await house.decide()
-        await house.service.start()
+        platform = Platform(settings, console=ConsolePorts(MemoryMembers()))
+        await platform.decide()
+        await platform.service.start()
         config = uvicorn.Config(
-            house.service.app, port=0, http="httptools", ws="none", lifespan="off", access_log=False,
+            platform.service.app, port=0, http="httptools", ws="none", lifespan="off", access_log=False,
             log_config=None, server_header=False, proxy_headers=False, timeout_graceful_shutdown=2,
         )  # fmt: skip
         self._uvicorn = uvicorn.Server(config)
@@ -102,11 +102,11 @@ class _Running(threading.Thread):
         while not self._uvicorn.started:  # noqa: ASYNC110 - uvicorn has no event for it
             await asyncio.sleep(0.01)
         port = self._uvicorn.servers[0].sockets[0].getsockname()[1]
-        self.server = await _furnish(house, f"http://127.0.0.1:{port}")
+        self.server = await _add_sample_data(platform, f"http://127.0.0.1:{port}")
         self.ready.set()
         await serving
-        await house.service.stop()
-        await house.pause()
+        await platform.service.stop()
+        await platform.pause()
 
     def stop(self) -> None:
         """Stop serving, and wait for the end."""
@@ -118,7 +118,7 @@ class _Running(threading.Thread):
 @contextmanager
 def serving() -> Iterator[Server]:
     """Serve a platform with sample data in a thread until the block ends."""
-    thread = _Running()
+    thread = _ServerThread()
     thread.start()
     assert thread.ready.wait(START_TIMEOUT_S), "the server did not start in time"
     assert thread.server is not None

@@ -16,8 +16,8 @@ import httpx
 
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.filling.served import FirstEventOnly
-from tests.support.house import House, a_house, person, quick, strong_key
-from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.outages import in_simulated_time, simulated_platform
+from tests.support.platform import Platform, person, quick, running_platform, strong_key
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -30,9 +30,9 @@ EXAMPLE = object()
 _UNLIMITED = quick(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
 
 
-def api_operations(house: House) -> dict[str, Operation]:
+def api_operations(platform: Platform) -> dict[str, Operation]:
     """The router's documented operations, by name."""
-    routes = house.service.app.paths.endpoints
+    routes = platform.service.app.paths.endpoints
     operations = (operation for route in routes for operation in route.operations.values())
     return {operation.name: operation for operation in operations if operation.documented}
 
@@ -72,7 +72,7 @@ class Step:
 class Walk:
     """Calls operations by name, for a scenario. Subclasses override `visit`."""
 
-    house: House
+    platform: Platform
     provider: Any
     params: dict[str, str] = field(default_factory=dict)
     visited: set[str] = field(default_factory=set)
@@ -93,7 +93,7 @@ class Walk:
             await self._take_step(name, body, self.params | params, query or {}, public=False)
 
     async def register(self, name, **overrides):
-        response = await self.house.register(self.params["event"], person(name, **overrides))
+        response = await self.platform.register(self.params["event"], person(name, **overrides))
         self.params["ref"] = response.json()["registration"]["id"]
         return response.json()
 
@@ -102,11 +102,11 @@ class Walk:
         return await step.send()
 
     async def _take_step(self, name, body, params, query, *, public):
-        operation = api_operations(self.house)[name]
+        operation = api_operations(self.platform)[name]
         if body is EXAMPLE:
             body = operation.body[0].example if operation.body else None
         self.visited.add(name)
-        client = self.house.public if public else self.house.organizer
+        client = self.platform.public if public else self.platform.organizer
         response = await self.visit(Step(operation, client, dict(params), query, body))
         assert response.is_success, (name, response.text)
         return response
@@ -122,26 +122,26 @@ def play(scenario, create_walk=Walk) -> Walk:
     """Run a scenario on a new platform."""
     walks, options = [], {"settings": _UNLIMITED, "console": ConsolePorts(MemoryMembers())}
 
-    async def walk_through(house, provider):
-        key = await house.new_key(*Scope)
-        transport = httpx.ASGITransport(FirstEventOnly(house.service.app))
+    async def walk_through(platform, provider):
+        key = await platform.new_key(*Scope)
+        transport = httpx.ASGITransport(FirstEventOnly(platform.service.app))
         headers = {"authorization": f"Bearer {key}"}
-        house.organizer = httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers)
-        walks.append(create_walk(house, provider))
+        platform.organizer = httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers)
+        walks.append(create_walk(platform, provider))
         await scenario(walks[0])
 
     @in_simulated_time
     async def simulated():
         provider = SimulatedProvider()
-        async with a_simulated_house(payment_providers={"stripe": provider}, **options) as house:
-            await walk_through(house, provider)
+        async with simulated_platform(payment_providers={"stripe": provider}, **options) as platform:
+            await walk_through(platform, provider)
 
     async def in_real_time(double):
         adapter = Stripe(double.url)
         try:
-            async with a_house(payment_providers={"stripe": adapter}, **options) as house:
-                await house.adopted()
-                await walk_through(house, double)
+            async with running_platform(payment_providers={"stripe": adapter}, **options) as platform:
+                await platform.adopted()
+                await walk_through(platform, double)
         finally:
             await adapter.close_connections()
 

@@ -9,7 +9,7 @@ from tests.support.cli.console import environment
 from veltrix.cli import app
 
 
-class Ended(NamedTuple):
+class CommandResult(NamedTuple):
     """A command's result, with the attribute names of `subprocess.CompletedProcess`."""
 
     returncode: int
@@ -18,7 +18,7 @@ class Ended(NamedTuple):
 
 
 @pytest.fixture
-def here(tmp_path, monkeypatch, capsys):
+def run_in_process(tmp_path, monkeypatch, capsys):
     """Return a function that runs a command with `tmp_path` as home and working directory."""
 
     def run(*arguments, **variables):
@@ -32,6 +32,6 @@ def here(tmp_path, monkeypatch, capsys):
             capsys.readouterr()
             code = app.run()
         out, err = capsys.readouterr()
-        return Ended(int(code), out, err)
+        return CommandResult(int(code), out, err)
 
     return run

@@ -23,7 +23,7 @@ def back_up(cluster, directory):
     _postgres(cluster, "pg_dump", "--format=custom", f"--file={directory / VAULT}", VAULT)
 
 
-def put_back(cluster, directory):
+def restore_backup(cluster, directory):
     """Stop the services, and replace log and databases. `veltrix restore` is still to be run."""
     brokers = cluster.plan.of(Kind.KAFKA)
     cluster.stop(cluster.plan.of(*SERVICES))

@@ -22,7 +22,7 @@ class Console:
         command = [sys.executable, "-m", "veltrix", "cluster", *arguments, "--directory", str(self.directory)]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=timeout_s)
 
-    def ask(self, *arguments: str, code: int = 0, timeout_s: float = COMMAND_S) -> Any:
+    def run_json(self, *arguments: str, code: int = 0, timeout_s: float = COMMAND_S) -> Any:
         """Run a command with `--json`, assert its exit code and return the parsed output."""
         result = self.run(*arguments, "--json", timeout_s=timeout_s)
         assert result.returncode == code, result.stderr
@@ -30,4 +30,6 @@ class Console:
 
     def states(self, code: int) -> dict[str, str]:
         """The state of each process."""
-        return {process["name"]: process["state"] for process in self.ask("status", code=code)["processes"]}
+        return {
+            process["name"]: process["state"] for process in self.run_json("status", code=code)["processes"]
+        }

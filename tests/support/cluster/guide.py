@@ -118,7 +118,7 @@ class Site:
 
 
 @asynccontextmanager
-async def a_site(directory, image):
+async def prepared_site(directory, image):
     """Provide the guide's prerequisites. The machines are not booted yet."""
     public_authority = Credentials(directory / "authority")
     public_authority.create()

@@ -48,7 +48,7 @@ class Process:
         self.process: VeltrixProcess | None = None
         self._reading: asyncio.Task[None] | None = None
 
-    async def begin(self) -> None:
+    async def spawn(self) -> None:
         """Start the process without waiting for it to be ready."""
         env = environment(self.cluster.directory, VELTRIX_LOGGING_FORMAT="json", **self.changes)
         command = ("run", self.kind, "--config", str(self.cluster.file))
@@ -62,7 +62,7 @@ class Process:
         Loading takes as long as the machine needs, so only the test's timeout limits the wait. A process that
         reaches no engine ends by itself after `operations.start_wait`, and says why.
         """
-        await self.begin()
+        await self.spawn()
         try:
             await asyncio.shield(self.running)
         except asyncio.CancelledError:
@@ -209,7 +209,7 @@ async def _register(client: httpx.AsyncClient, event: str, number: int) -> httpx
     return await client.post(f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key})
 
 
-async def sound(cluster: Cluster, commands: int) -> None:
+async def assert_audit_passes(cluster: Cluster, commands: int) -> None:
     """Assert that the audit passes and covers at least `commands` commands."""
     code, out, err = await cluster.run("audit", "--json")
     assert code == 0, out + err

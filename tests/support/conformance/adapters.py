@@ -9,7 +9,6 @@ from typing import Any, Generic, Protocol, TypeVar
 
 import pytest
 
-from tests.support.conformance.at_providers import AtDouble, AtPractice, AtProvider, AtSimulated
 from tests.support.conformance.on_etcd import etcd_coordinator, etcd_settings
 from tests.support.conformance.on_kafka import kafka_feed, kafka_log, kafka_replies
 from tests.support.conformance.on_postgres import (
@@ -31,6 +30,12 @@ from tests.support.conformance.on_simulation import (
     simulated_notices,
     simulated_replies,
     simulated_vault,
+)
+from tests.support.conformance.provider_harnesses import (
+    BuiltInProviderHarness,
+    DoubleHarness,
+    ProviderHarness,
+    SimulatedHarness,
 )
 from tests.support.conformance.served_smtp import ServedSmtp
 from veltrix.adapters.memory import (
@@ -140,7 +145,7 @@ class Subject(Generic[Port]):
     entry: Entry[Port]
     directory: Path
     options: dict[str, Any]
-    it: Port
+    adapter: Port
     _opened: list[Port] = field(default_factory=list)
 
     @classmethod
@@ -150,9 +155,9 @@ class Subject(Generic[Port]):
 
     async def reopen(self, **options: Any) -> Port:
         """Close the adapter and open it again on the same stored state."""
-        await self.it.close()
-        self.it = await self.entry.open(self.directory, **(self.options | options))
-        return self.it
+        await self.adapter.close()
+        self.adapter = await self.entry.open(self.directory, **(self.options | options))
+        return self.adapter
 
     async def another(self) -> Port:
         """A second instance on the same state, as another process would have it."""
@@ -161,11 +166,11 @@ class Subject(Generic[Port]):
         return opened
 
     async def close(self) -> None:
-        for opened in (self.it, *self._opened):
+        for opened in (self.adapter, *self._opened):
             await opened.close()
 
 
-async def opened(request: pytest.FixtureRequest, directory: Path, **options: Any) -> Subject[Any]:
+async def open_subject(request: pytest.FixtureRequest, directory: Path, **options: Any) -> Subject[Any]:
     """Open the adapter that a parametrized fixture requests."""
     entry: Entry[Any] = request.param
     return await Subject.open(entry, directory, **entry.options(request), **options)
@@ -286,11 +291,11 @@ CHANNELS: dict[str, Entry[MailTransport]] = {
     "spool, synced": Entry(_synced_spool),
     "smtp": Entry(ServedSmtp.open),
 }
-PAYMENT_PROVIDERS: dict[str, Entry[AtProvider]] = {
-    "stripe": Entry(AtDouble.stripe),
-    "mollie": Entry(AtDouble.mollie),
-    "practice": Entry(AtPractice.open),
-    "simulated": Entry(AtSimulated.open),
+PAYMENT_PROVIDERS: dict[str, Entry[ProviderHarness]] = {
+    "stripe": Entry(DoubleHarness.stripe),
+    "mollie": Entry(DoubleHarness.mollie),
+    "practice": Entry(BuiltInProviderHarness.open),
+    "simulated": Entry(SimulatedHarness.open),
 }
 
 

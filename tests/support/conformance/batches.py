@@ -63,7 +63,7 @@ class CommandGateway:
         await load_state(self.state, entries, self.ledger)
         return decide_batch(self.state, entries, self.term, {}).changes
 
-    def ask(
+    def envelope(
         self, body: Command, event: str = "", actor: Actor = Actor.ORGANIZER, **overrides: Any
     ) -> Envelope:
         """Wrap a command in an envelope with a new command id."""
@@ -73,19 +73,21 @@ class CommandGateway:
 
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
         """Return a `Register` command, for a new person unless one is named."""
-        envelope = self.ask(OpenEvent(), event)
+        envelope = self.envelope(OpenEvent(), event)
         body = Register(person or f"person-{self.asked}", sealed(envelope.id), categories or ("std",), 1)
         return replace(envelope, body=body)
 
     async def create(self, spec: EventSpec | None = None) -> str:
         """Create and open an event, and return its id."""
-        changes = await self.decide(self.ask(CreateEvent(spec or event_spec(), "key_hash")))
+        changes = await self.decide(self.envelope(CreateEvent(spec or event_spec(), "key_hash")))
         assert changes.decisions[0].refusal is None, changes.decisions[0].detail
         event = changes.decisions[0].event
-        await self.decide(self.ask(OpenEvent(), event))
+        await self.decide(self.envelope(OpenEvent(), event))
         return event
 
-    async def registered(self, event: str, person: str | None = None, *categories: str) -> Registration:
+    async def create_registration(
+        self, event: str, person: str | None = None, *categories: str
+    ) -> Registration:
         """Decide and commit a `Register` command, and return the registration."""
         changes = await self.decide(self.register(event, person, *categories))
         (registration,) = changes.registrations
@@ -104,7 +106,7 @@ async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[objec
     return [row async for row in ledger.rows() if not tables or row[0] in tables]
 
 
-def by_hand(gateway: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
+def build_changes(gateway: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
     """Build changes without applying the rules, to simulate a bug in processing."""
     state = gateway.state
     return Changes(

@@ -13,7 +13,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from tests.support.clock import VALID_FROM, VALID_UNTIL
 
 # Python 3.13 and later insist on what RFC 5280 asks of certificates.
-_SIGNS = x509.KeyUsage(
+_CA_KEY_USAGE = x509.KeyUsage(
     digital_signature=False,
     content_commitment=False,
     key_encipherment=False,
@@ -36,7 +36,9 @@ class Authority:
         builder = self._builder(self._name, self._key)
         signs = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         self.file = directory / f"{name}.pem"
-        self._write(self.file, signs.add_extension(_SIGNS, critical=True).sign(self._key, hashes.SHA256()))
+        self._write(
+            self.file, signs.add_extension(_CA_KEY_USAGE, critical=True).sign(self._key, hashes.SHA256())
+        )
         # The same authority as `openssl req -x509` makes it.
         plain = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
         self.file_without_key_usage = directory / f"{name}-without-key-usage.pem"

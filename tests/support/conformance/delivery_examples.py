@@ -15,7 +15,7 @@ from veltrix.ports.notification.notices import (
 )
 
 LEASE_MS = 60_000
-FREE = ConcurrencyLimits(ConcurrencyLimit(100))
+AMPLE_LIMITS = ConcurrencyLimits(ConcurrencyLimit(100))
 
 
 def mail(seq: int, created_ms: int = 100, expires_ms: int | None = None) -> Notice:

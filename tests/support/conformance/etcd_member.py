@@ -12,26 +12,26 @@ import sys
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 
 
-def say(change: str, resource: str, term: object = "") -> None:
+def report(change: str, resource: str, term: object = "") -> None:
     sys.stdout.write(json.dumps([change, resource, str(term)]) + "\n")
     sys.stdout.flush()
 
 
-async def own(coordinator: EtcdCoordinator, resource: str) -> None:
+async def keep_acquiring(coordinator: EtcdCoordinator, resource: str) -> None:
     """Acquire a resource, and acquire it again whenever it is lost."""
     while True:
         grant = await coordinator.acquire(resource)
-        say("owns", resource, grant.term)
+        report("owns", resource, grant.term)
         await grant.lost.wait()
-        say("lost", resource, grant.term)
+        report("lost", resource, grant.term)
         await coordinator.release(grant)
 
 
 async def main(prefix: str, group: str, endpoints: str, resources: list[str]) -> None:
     client = await EtcdClient.open(EtcdSettings(tuple(endpoints.split(",")), prefix=prefix))
     coordinator = await EtcdCoordinator.open(client, group=group)
-    say("joined", coordinator.member)
-    await asyncio.gather(*(own(coordinator, resource) for resource in resources))
+    report("joined", coordinator.member)
+    await asyncio.gather(*(keep_acquiring(coordinator, resource) for resource in resources))
 
 
 if __name__ == "__main__":

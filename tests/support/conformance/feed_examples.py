@@ -29,17 +29,17 @@ class Listener:
     """A callback that collects replies."""
 
     def __init__(self) -> None:
-        self.got: list[Reply] = []
-        self._more = asyncio.Event()
+        self.received: list[Reply] = []
+        self._arrived = asyncio.Event()
 
     def __call__(self, replies: Sequence[Reply]) -> None:
-        self.got += replies
-        self._more.set()
+        self.received += replies
+        self._arrived.set()
 
-    async def has(self, count: int) -> list[Reply]:
+    async def wait_for(self, count: int) -> list[Reply]:
         """Wait for at least `count` replies, and return all replies received."""
         async with asyncio.timeout(10):
-            while len(self.got) < count:
-                self._more.clear()
-                await self._more.wait()
-        return self.got
+            while len(self.received) < count:
+                self._arrived.clear()
+                await self._arrived.wait()
+        return self.received

@@ -33,11 +33,11 @@ from tests.support.conformance.adapters import (
     Subject,
     WholeLedger,
     WholeNotices,
-    opened,
+    open_subject,
     params,
 )
-from tests.support.conformance.at_providers import AtProvider
 from tests.support.conformance.on_simulation import ENGINE, Worlds, simulated_loop
+from tests.support.conformance.provider_harnesses import ProviderHarness
 from tests.support.manual_clock import ManualClock
 from veltrix.ports.access import Access
 from veltrix.ports.coordinator import Coordinator
@@ -79,7 +79,7 @@ def clock() -> ManualClock:
 @pytest.fixture(params=params(LOGS))
 async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[Log]]:
     """A log of two partitions."""
-    subject = await opened(request, tmp_path, partitions=2, clock=clock)
+    subject = await open_subject(request, tmp_path, partitions=2, clock=clock)
     yield subject
     await subject.close()
 
@@ -87,70 +87,70 @@ async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subj
 @pytest.fixture(params=params(LOGS, lasting=True))
 async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
     """A persistent log of two partitions."""
-    subject = await opened(request, tmp_path, partitions=2)
+    subject = await open_subject(request, tmp_path, partitions=2)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(LEDGERS))
 async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[WholeLedger]]:
-    subject = await opened(request, tmp_path, clock=clock)
+    subject = await open_subject(request, tmp_path, clock=clock)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(LEDGERS, lasting=True))
 async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[Subject[WholeLedger]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(VAULTS))
 async def vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(VAULTS, lasting=True))
 async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(COORDINATORS))
 async def coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(CLUSTER_SETTINGS))
 async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[Subject[ClusterSettings]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(COORDINATORS, lasting=True))
 async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(NOTICES))
 async def notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(NOTICES, lasting=True))
 async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
@@ -158,21 +158,21 @@ async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[Subject[Noti
 @pytest.fixture(params=params(DELIVERIES))
 async def deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
     """A notice store that also implements the delivery queries and admin actions."""
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(DELIVERIES, lasting=True))
 async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(OUTREACH))
 async def notification_settings(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
@@ -180,7 +180,7 @@ async def notification_settings(request, tmp_path: Path) -> AsyncIterator[Subjec
 @pytest.fixture(params=params(OUTREACH, lasting=True))
 async def lasting_outreach(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
     """A persistent store of notification settings."""
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
@@ -188,35 +188,35 @@ async def lasting_outreach(request, tmp_path: Path) -> AsyncIterator[Subject[Not
 @pytest.fixture(params=params(ACCESS))
 async def access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
     """A store of API keys."""
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(ACCESS, lasting=True))
 async def lasting_access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(DOCUMENTS))
 async def documents(request, tmp_path: Path) -> AsyncIterator[Subject[Documents]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(JOURNALS))
 async def journal_store(request, tmp_path: Path) -> AsyncIterator[Subject[JournalStore]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(MEMBERS))
 async def members(request, tmp_path: Path) -> AsyncIterator[Subject[Members]]:
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
@@ -224,29 +224,29 @@ async def members(request, tmp_path: Path) -> AsyncIterator[Subject[Members]]:
 @pytest.fixture(params=params(CHANNELS))
 async def channel(request, tmp_path: Path) -> AsyncIterator[Subject[MailTransport]]:
     """A mail transport whose destination accepts mail."""
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(FEEDS))
 async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
-    subject = await opened(request, tmp_path)
-    yield subject.it
+    subject = await open_subject(request, tmp_path)
+    yield subject.adapter
     await subject.close()
 
 
 @pytest.fixture(params=params(REPLIES))
 async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
     """A channel that returns decisions to the process that submitted the commands."""
-    subject = await opened(request, tmp_path)
-    yield subject.it
+    subject = await open_subject(request, tmp_path)
+    yield subject.adapter
     await subject.close()
 
 
 @pytest.fixture(params=params(PAYMENT_PROVIDERS))
-async def payment_provider(request, tmp_path: Path) -> AsyncIterator[Subject[AtProvider]]:
+async def payment_provider(request, tmp_path: Path) -> AsyncIterator[Subject[ProviderHarness]]:
     """A payment provider's adapter in its test harness."""
-    subject = await opened(request, tmp_path)
+    subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()

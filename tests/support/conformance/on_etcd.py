@@ -13,7 +13,7 @@ def settings_in(directory: Path, engine: str) -> EtcdSettings:
     return EtcdSettings((engine,), prefix=f"/tests/{sha256(str(directory).encode()).hexdigest()[:16]}")
 
 
-class OwnClient(EtcdCoordinator):
+class ClosingCoordinator(EtcdCoordinator):
     """A coordinator that closes its client too."""
 
     async def close(self) -> None:
@@ -23,10 +23,12 @@ class OwnClient(EtcdCoordinator):
 
 async def etcd_coordinator(directory: Path, *, engine: str) -> EtcdCoordinator:
     """Open a coordinator that joins the group "processing"."""
-    return await OwnClient.open(await EtcdClient.open(settings_in(directory, engine)), group="processing")
+    return await ClosingCoordinator.open(
+        await EtcdClient.open(settings_in(directory, engine)), group="processing"
+    )
 
 
-class OwnClientSettings(EtcdClusterSettings):
+class ClosingClusterSettings(EtcdClusterSettings):
     """Cluster settings that close their client too."""
 
     async def close(self) -> None:
@@ -35,4 +37,4 @@ class OwnClientSettings(EtcdClusterSettings):
 
 
 async def etcd_settings(directory: Path, *, engine: str) -> EtcdClusterSettings:
-    return OwnClientSettings(await EtcdClient.open(settings_in(directory, engine)))
+    return ClosingClusterSettings(await EtcdClient.open(settings_in(directory, engine)))

@@ -15,7 +15,9 @@ def settings_for(directory: Path, engine: str, **overrides: Any) -> KafkaSetting
     return KafkaSettings((engine,), topic_prefix=prefix, **overrides)
 
 
-async def prepared(directory: Path, engine: str, partitions: int = 2, **overrides: Any) -> KafkaSettings:
+async def create_test_topics(
+    directory: Path, engine: str, partitions: int = 2, **overrides: Any
+) -> KafkaSettings:
     """Create the test's topics and return their settings."""
     settings = settings_for(directory, engine, **overrides)
     await prepare_topics(settings, partitions=partitions, replication=1, min_insync=1, reply_partitions=2)
@@ -24,13 +26,13 @@ async def prepared(directory: Path, engine: str, partitions: int = 2, **override
 
 async def kafka_log(directory: Path, *, engine: str, partitions: int = 1, clock: object = None) -> KafkaLog:
     """Open a log on the test's topics. `clock` is ignored, because the broker sets append times."""
-    return await KafkaLog.open(await prepared(directory, engine, partitions))
+    return await KafkaLog.open(await create_test_topics(directory, engine, partitions))
 
 
 async def kafka_feed(directory: Path, *, engine: str) -> KafkaFeed:
-    return await KafkaFeed.open(await prepared(directory, engine))
+    return await KafkaFeed.open(await create_test_topics(directory, engine))
 
 
 async def kafka_replies(directory: Path, *, engine: str, slot: int = 1) -> KafkaReplies:
     """Open a reply channel that listens on one slot of the test's reply topic."""
-    return await KafkaReplies.open(await prepared(directory, engine), slot=slot)
+    return await KafkaReplies.open(await create_test_topics(directory, engine), slot=slot)

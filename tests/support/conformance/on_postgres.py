@@ -55,7 +55,7 @@ _prepared: set[PostgresServer] = set()
 _emptied: dict[str, Path] = {}
 
 
-class OwnLedger(PostgresLedger):
+class ClosingLedger(PostgresLedger):
     """A ledger that also closes its connection pool."""
 
     async def close(self) -> None:
@@ -63,7 +63,7 @@ class OwnLedger(PostgresLedger):
         await self._postgres.close()
 
 
-class OwnNotices(PostgresNotices):
+class ClosingNotices(PostgresNotices):
     """A notice store that also closes its connection pool."""
 
     async def close(self) -> None:
@@ -71,7 +71,7 @@ class OwnNotices(PostgresNotices):
         await self._postgres.close()
 
 
-class OwnTables(PostgresTables):
+class ClosingTables(PostgresTables):
     """Tables that also close their connection pool."""
 
     async def close(self) -> None:
@@ -79,7 +79,7 @@ class OwnTables(PostgresTables):
         await self._postgres.close()
 
 
-class OwnVault(PostgresVault):
+class ClosingVault(PostgresVault):
     """A vault that also closes its connection pool."""
 
     async def close(self) -> None:
@@ -104,7 +104,7 @@ async def prepare(server: PostgresServer) -> None:
     _prepared.add(server)
 
 
-async def emptied(server: PostgresServer, directory: Path, database: str) -> None:
+async def empty_tables(server: PostgresServer, directory: Path, database: str) -> None:
     """Empty the tables, unless that was already done for this test's directory."""
     await prepare(server)
     if _emptied.get(database) == directory:
@@ -124,42 +124,42 @@ async def execute(server: PostgresServer, database: str, statements: str) -> Non
         await connection.close()
 
 
-async def opened_server(
+async def open_pool(
     directory: Path, server: PostgresServer, user: str, database: str = PLATFORM, **changes: Any
 ) -> Postgres:
     """Connections of a role to tables that were empty when the test began."""
-    await emptied(server, directory, database)
+    await empty_tables(server, directory, database)
     return await Postgres.open(replace(settings_of(server, user, database), **changes))
 
 
-async def postgres_ledger(directory: Path, engine: PostgresServer, **options: Any) -> OwnLedger:
-    return OwnLedger(await opened_server(directory, engine, PROCESSING), **options)
+async def postgres_ledger(directory: Path, engine: PostgresServer, **options: Any) -> ClosingLedger:
+    return ClosingLedger(await open_pool(directory, engine, PROCESSING), **options)
 
 
-async def postgres_notices(directory: Path, engine: PostgresServer) -> OwnNotices:
-    return OwnNotices(await opened_server(directory, engine, NOTIFICATION))
+async def postgres_notices(directory: Path, engine: PostgresServer) -> ClosingNotices:
+    return ClosingNotices(await open_pool(directory, engine, NOTIFICATION))
 
 
 async def postgres_access(directory: Path, engine: PostgresServer) -> SqlAccess:
-    return SqlAccess(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+    return SqlAccess(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
 async def postgres_documents(directory: Path, engine: PostgresServer) -> SqlDocuments:
-    return SqlDocuments(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+    return SqlDocuments(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
 async def postgres_journal(directory: Path, engine: PostgresServer) -> SqlJournal:
-    return SqlJournal(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+    return SqlJournal(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
 async def postgres_members(directory: Path, engine: PostgresServer) -> SqlMembers:
-    return SqlMembers(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+    return SqlMembers(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
 async def postgres_outreach(directory: Path, engine: PostgresServer) -> SqlNotificationSettings:
-    return SqlNotificationSettings(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+    return SqlNotificationSettings(ClosingTables(await open_pool(directory, engine, REGISTRATION)))
 
 
-async def postgres_vault(directory: Path, engine: PostgresServer) -> OwnVault:
+async def postgres_vault(directory: Path, engine: PostgresServer) -> ClosingVault:
     """Open the vault as the schema's owner, because no service role has all privileges."""
-    return OwnVault(await opened_server(directory, engine, OWNER, VAULT))
+    return ClosingVault(await open_pool(directory, engine, OWNER, VAULT))

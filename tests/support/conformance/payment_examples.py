@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
-from tests.support.conformance.at_providers import AtProvider
+from tests.support.conformance.provider_harnesses import ProviderHarness
 from veltrix.ports.payment_provider import (
     Opening,
     RefundOrder,
@@ -32,8 +32,8 @@ def opening(**changes):
     return replace(OPENING, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
 
 
-async def paid(harness: AtProvider, **changes):
+async def open_and_pay(harness: ProviderHarness, **changes):
     """Open a payment, pay it, and return its state at the provider."""
-    payment = await harness.it.open(harness.account, opening(**changes))
+    payment = await harness.adapter.open(harness.account, opening(**changes))
     await harness.pay(payment.id)
-    return await harness.it.look(harness.account, payment.id)
+    return await harness.adapter.look(harness.account, payment.id)

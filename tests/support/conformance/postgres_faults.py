@@ -43,7 +43,7 @@ async def without_standby(server: PostgresServer) -> AsyncIterator[Any]:
         await connection.execute("ALTER SYSTEM SET synchronous_standby_names = 'nobody'")
         await connection.execute("SELECT pg_reload_conf()")
         try:
-            await until(lambda: _waits(server))
+            await until(lambda: _commit_blocks(server))
             yield connection
         finally:
             await with_standby(connection)
@@ -53,10 +53,10 @@ async def with_standby(connection: Any) -> None:
     """Stop requiring a standby, and wait until the blocked commits have finished."""
     await connection.execute("ALTER SYSTEM RESET synchronous_standby_names")
     await connection.execute("SELECT pg_reload_conf()")
-    await until(lambda: _no_waits(connection))
+    await until(lambda: _no_commit_waits(connection))
 
 
-async def _waits(server: PostgresServer) -> bool:
+async def _commit_blocks(server: PostgresServer) -> bool:
     async with superuser(server) as connection:
         await connection.execute("SET synchronous_commit = on")
         try:
@@ -66,7 +66,7 @@ async def _waits(server: PostgresServer) -> bool:
     return False
 
 
-async def _no_waits(connection: Any) -> bool:
+async def _no_commit_waits(connection: Any) -> bool:
     return not await waiting_commits(connection)
 
 
@@ -86,8 +86,8 @@ class Proxy:
         self._listener: asyncio.Server | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self.port = 0
-        self.lose_answers = False
-        self.lose_questions = False
+        self.drop_responses = False
+        self.drop_requests = False
         self.lost = asyncio.Event()
 
     async def __aenter__(self) -> Proxy:
@@ -108,8 +108,8 @@ class Proxy:
         self._tasks.add(task)
         upstream_reader, upstream_writer = await asyncio.open_connection(self._server.host, self._server.port)
         try:
-            requests = asyncio.create_task(self._questions(reader, upstream_writer))
-            responses = asyncio.create_task(self._answers(upstream_reader, writer))
+            requests = asyncio.create_task(self._forward_requests(reader, upstream_writer))
+            responses = asyncio.create_task(self._forward_responses(upstream_reader, writer))
             await asyncio.wait({requests, responses}, return_when=asyncio.FIRST_COMPLETED)
             requests.cancel()
             responses.cancel()
@@ -119,16 +119,20 @@ class Proxy:
             for stream in (writer, upstream_writer):
                 stream.transport.abort()
 
-    async def _questions(self, reader: asyncio.StreamReader, upstream_writer: asyncio.StreamWriter) -> None:
+    async def _forward_requests(
+        self, reader: asyncio.StreamReader, upstream_writer: asyncio.StreamWriter
+    ) -> None:
         while data := await reader.read(65_536):
-            if self.lose_questions:
+            if self.drop_requests:
                 self.lost.set()
                 return
             upstream_writer.write(data)
 
-    async def _answers(self, upstream_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward_responses(
+        self, upstream_reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         while data := await upstream_reader.read(65_536):
-            if self.lose_answers:
+            if self.drop_responses:
                 self.lost.set()
                 return
             writer.write(data)

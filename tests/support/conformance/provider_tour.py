@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from tests.payment_doubles import mollie
-from tests.support.conformance.payment_examples import ORDER, opening, paid
-from tests.support.payments.account_checks import NOTICE_URL, a_check
+from tests.support.conformance.payment_examples import ORDER, open_and_pay, opening
+from tests.support.payments.account_checks import NOTICE_URL, make_check
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.check.steps import CheckRun
 
@@ -21,18 +21,18 @@ async def tour(harness):
 
     harness.double.answer, harness.double.listed = recording, 1
     account = replace(harness.account, methods=harness.closable_methods, books_secret=mollie.BOOKS_KEY)
-    await harness.it.check(account)
-    await harness.it.close(account, (await harness.it.open(account, opening(id="pay_closed"))).id)
-    payment = await paid(harness)
-    await harness.it.refund(account, replace(ORDER, reference=payment.reference))
-    await harness.it.refunds(account, payment.reference, "EUR")
+    await harness.adapter.check(account)
+    await harness.adapter.close(account, (await harness.adapter.open(account, opening(id="pay_closed"))).id)
+    payment = await open_and_pay(harness)
+    await harness.adapter.refund(account, replace(ORDER, reference=payment.reference))
+    await harness.adapter.refunds(account, payment.reference, "EUR")
     harness.double.dispute(payment.id)
-    await harness.it.look(account, payment.id)
+    await harness.adapter.look(account, payment.id)
     payout, after = harness.double.pay_out("EUR").id, ""
-    secret, check = await harness.it.register_webhook(account, NOTICE_URL), a_check()
+    secret, check = await harness.adapter.register_webhook(account, NOTICE_URL), make_check()
     stored = StoredProviderAccount(harness.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
-    await CheckRun(harness.it, stored, check, check.started_ms).start()
+    await CheckRun(harness.adapter, stored, check, check.started_ms).start()
     assert {step.state for step in check.steps.values()} == {"passed"}
-    while after := (await harness.it.movements(account, payout, after)).after:
+    while after := (await harness.adapter.movements(account, payout, after)).after:
         pass
     return exchanges

@@ -15,8 +15,8 @@ class Relay:
         self._target = (host, int(port))
         self._server: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
-        self._loud = asyncio.Event()
-        self._loud.set()
+        self._forwarding = asyncio.Event()
+        self._forwarding.set()
         self._refusing = False
         self.address = ""
 
@@ -32,12 +32,12 @@ class Relay:
 
     def mute(self) -> None:
         """Stop forwarding in both directions, but keep the connections open."""
-        self._loud.clear()
+        self._forwarding.clear()
 
     def heal(self) -> None:
         """Forward again."""
         self._refusing = False
-        self._loud.set()
+        self._forwarding.set()
 
     async def close(self) -> None:
         self.heal()
@@ -59,7 +59,7 @@ class Relay:
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError):
             while data := await reader.read(65_536):
-                await self._loud.wait()
+                await self._forwarding.wait()
                 writer.write(data)
                 await writer.drain()
         writer.transport.abort()

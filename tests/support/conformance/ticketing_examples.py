@@ -34,14 +34,16 @@ def conference(**changes: Any) -> EventSpec:
     return event_spec(**settings | changes)
 
 
-async def ticketing(ledger: WholeLedger) -> CommandGateway:
+async def ticketing_gateway(ledger: WholeLedger) -> CommandGateway:
     """Return the owner of a partition whose rules version supports add-ons."""
     owner = await gateway(ledger)
-    await owner.decide(owner.ask(AdoptRules(TICKETING)))
+    await owner.decide(owner.envelope(AdoptRules(TICKETING)))
     return owner
 
 
-def asking(owner: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1) -> Envelope:
+def register_command(
+    owner: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1
+) -> Envelope:
     """Return a command that requests tickets, with add-ons for the first ticket."""
     envelope = owner.register(event, person, *["std"] * tickets)
     chosen = tuple(ChosenAddOn(0, key) for key in addons)
@@ -49,16 +51,20 @@ def asking(owner: CommandGateway, event: str, person: str | None, *addons: str, 
     return envelope
 
 
-async def registered(owner: CommandGateway, event: str, *addons: str, **options: Any) -> Registration:
+async def register_with_addons(
+    owner: CommandGateway, event: str, *addons: str, **options: Any
+) -> Registration:
     """Decide and commit a registration, and return it."""
-    changes = await owner.decide(asking(owner, event, options.pop("person", None), *addons, **options))
+    changes = await owner.decide(
+        register_command(owner, event, options.pop("person", None), *addons, **options)
+    )
     (registration,) = changes.registrations
     return registration
 
 
 def with_guest(owner: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
     """Return a `Register` command whose last ticket is for a guest with their own address."""
-    envelope = asking(owner, event, contact, tickets=tickets)
+    envelope = register_command(owner, event, contact, tickets=tickets)
     guests = (*[None] * (tickets - 1), Guest(guest, sealed(f"{envelope.id}_{guest}")))
     envelope.body = replace(envelope.body, guests=guests)  # type: ignore[arg-type]  # a Register
     return envelope

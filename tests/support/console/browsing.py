@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import httpx
 import msgspec
 
-from tests.support.house import QUICK, a_house
+from tests.support.platform import QUICK, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.encoding.encryption import decrypt_secret
@@ -35,7 +35,7 @@ class Browser:
     def __init__(self, client: httpx.AsyncClient) -> None:
         self.client = client
         self.page = httpx.Response(200, text="")
-        self.asked = ""
+        self.confirmation = ""
 
     async def open(self, path: str) -> str:
         """Open a page and return its HTML."""
@@ -57,19 +57,19 @@ class Browser:
         self.page = await self.client.post(
             url, content=urlencode(data), headers={"content-type": FORM_MEDIA_TYPES[0]}, follow_redirects=True
         )
-        self.asked = ""
+        self.confirmation = ""
         if question := _QUESTION.search(self.page.text):
             text = await self.send(data | {"sure": self.hidden()["sure"]}, url)
-            self.asked = unescape(f"{question[1]} {question[2]} {self.asked}").strip()
+            self.confirmation = unescape(f"{question[1]} {question[2]} {self.confirmation}").strip()
             return text
         return self.page.text
 
 
-def mails(house) -> list[tuple[str, EmailMessage]]:
+def mails(platform) -> list[tuple[str, EmailMessage]]:
     """The mails that the console asked notification to send: recipient and mail."""
     queued = []
-    for action in house.notification_settings._actions:
-        key = house.notification_ports.secret_key
+    for action in platform.notification_settings._actions:
+        key = platform.notification_ports.secret_key
         recipient, raw = msgspec.msgpack.decode(
             decrypt_secret(action.payload, key, action.organizer, AdminActionKind.DIRECT_MAIL)
         )
@@ -85,18 +85,20 @@ def link_in(mail: EmailMessage) -> str:
     return path
 
 
-def _sign_ins(house, members) -> SignIns:
-    return SignIns(members, house.signer, house.clock, house.entropy, house.service.base.stores.series)
+def _sign_ins(platform, members) -> SignIns:
+    return SignIns(
+        members, platform.signer, platform.clock, platform.entropy, platform.service.base.stores.series
+    )
 
 
 async def signed_in(
-    house, members, role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()
+    platform, members, role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()
 ) -> Browser:
     """Create a member and return their signed-in browser."""
-    sign_ins, profile = _sign_ins(house, members), Profile(f"The {role.value}", f"{role}@example.org")
+    sign_ins, profile = _sign_ins(platform, members), Profile(f"The {role.value}", f"{role}@example.org")
     member = replace(sign_ins.new_member(organizer, role, profile), events=events)
     await members.save(member)
-    browser = Browser(house.client())
+    browser = Browser(platform.client())
     await browser.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
     await browser.send({})
     assert browser.page.url.path.endswith("/console")
@@ -104,11 +106,11 @@ async def signed_in(
 
 
 @asynccontextmanager
-async def a_console(settings=QUICK, provider=None, **changes):
+async def running_console(settings=QUICK, provider=None, **changes):
     """Yield a platform with a console, its `SignIns`, and a function that signs a new member in.
 
     `provider` is an optional identity provider.
     """
     members = MemoryMembers()
-    async with a_house(settings, console=ConsolePorts(members, provider), **changes) as house:
-        yield house, _sign_ins(house, members), partial(signed_in, house, members)
+    async with running_platform(settings, console=ConsolePorts(members, provider), **changes) as platform:
+        yield platform, _sign_ins(platform, members), partial(signed_in, platform, members)

@@ -7,7 +7,7 @@ from PIL import Image
 from tests.support.console.photos import SIZE
 
 
-def film(path, pictures, frames):
+def write_video(path, pictures, frames):
     """Write a YUV4MPEG2 video that shows each picture for `frames` frames."""
     width, height = SIZE
     with path.open("wb") as file:

@@ -7,10 +7,10 @@ from html import unescape
 from tests.support.console.browsing import Browser
 
 
-async def a_phone(house, browser, event, name="Tom", **link):
+async def sign_in_phone(platform, browser, event, name="Tom", **link):
     """Create a helper link and open it. Return the phone's HTTP client and the link's JSON."""
-    created = (await house.organizer.post(f"/v1/events/{event}/doors", json=link)).json()
-    phone = Browser(house.client())
+    created = (await platform.organizer.post(f"/v1/events/{event}/doors", json=link)).json()
+    phone = Browser(platform.client())
     await phone.open(created["url"][created["url"].index("/door/") :])
     text = await phone.send({"name": name})
     door = json.loads(unescape(re.search(r'data-door="([^"]*)"', text).group(1)))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 
-from tests.support.house import person
+from tests.support.platform import person
 
-SEEN = """new Promise((resolve, reject) => {
+WAIT_SCRIPT = """new Promise((resolve, reject) => {
   setTimeout(() => reject(new Error(document.body.innerText)), 30_000);
   const look = () => (CONDITION ? resolve(true) : requestAnimationFrame(look));
   look();
@@ -17,15 +17,15 @@ RESULT = """(() => {
 })()"""
 
 
-async def seen(tab, condition):
+async def wait_on_page(tab, condition):
     """Wait until a JavaScript condition is true on the page."""
-    assert await tab.run(SEEN.replace("CONDITION", condition))
+    assert await tab.run(WAIT_SCRIPT.replace("CONDITION", condition))
 
 
 async def result_of(tab, before=""):
     """Wait for a scan result whose text differs from `before`, and return its colour and text."""
     text = 'document.querySelector("[data-part=result]").innerText'
-    await seen(
+    await wait_on_page(
         tab, f"!document.querySelector('[data-part=result]').hidden && {text} !== {json.dumps(before)}"
     )
     kind, message = await tab.run(RESULT)
@@ -40,10 +40,10 @@ async def scan(tab, text, before=""):
     return await result_of(tab, before)
 
 
-async def registered(house, event, *people, **overrides):
+async def register_tickets(platform, event, *people, **overrides):
     """Register people and return their ticket codes."""
     codes = []
     for name in people:
-        registration = (await house.register(event, person(name, **overrides))).json()["registration"]
+        registration = (await platform.register(event, person(name, **overrides))).json()["registration"]
         codes += [seat["ticket"] for seat in registration["seats"]]
     return codes

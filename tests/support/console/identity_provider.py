@@ -30,7 +30,7 @@ class Provider:
         self.claims: dict[str, object] = {}
         self.key = RSAKey.generate_key(2048, {"kid": "one"})
         self.published = self.key
-        self.strange: list[dict[str, str]] = []
+        self.extra_keys: list[dict[str, str]] = []
         self.secret = SECRET
         self.issuer = ""
         self._codes: dict[str, dict[str, str]] = {}
@@ -55,7 +55,7 @@ class Provider:
     async def keys(self, _: Request) -> Response:
         """Return the public key set."""
         published = KeySet([self.published]).as_dict(private=False)
-        return JSONResponse({"keys": [*self.strange, *published["keys"]]})
+        return JSONResponse({"keys": [*self.extra_keys, *published["keys"]]})
 
     async def authorize(self, request: Request) -> Response:
         """Confirm the account at once, and send the browser back."""
@@ -91,7 +91,7 @@ class Provider:
 
 
 @asynccontextmanager
-async def a_provider(**tls: str):
+async def running_identity_provider(**tls: str):
     """Serve a provider. `tls` holds Uvicorn's TLS options."""
     provider = Provider()
     async with served_app(provider.app, **tls) as url:

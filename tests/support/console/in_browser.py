@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
@@ -17,15 +17,15 @@ WIDER = """[...document.querySelectorAll("*")].filter((element) => element.scrol
 
 
 @asynccontextmanager
-async def a_site(**changes):
+async def served_console(**changes):
     """Yield a platform, its URL, and a new owner's sign-in URL."""
-    async with a_console(**changes) as (house, sign_ins, _), served(house) as url:
+    async with running_console(**changes) as (platform, sign_ins, _), served(platform) as url:
         member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada Lovelace", "ada@example.org"))
         await sign_ins.members.save(member)
-        yield house, url, f"{url}/console/sign-in/{await sign_ins.link(member.id)}"
+        yield platform, url, f"{url}/console/sign-in/{await sign_ins.link(member.id)}"
 
 
-async def look(tab):
+async def check_page(tab):
     """Check the open page: axe finds nothing, no errors in the console, and it does not scroll sideways."""
     page_label = await tab.run("location.pathname + ' ' + document.title")
     assert await tab.violations() == [], page_label

@@ -3,10 +3,10 @@
 import asyncio
 import re
 
-from tests.support.house import POLL_S
+from tests.support.platform import POLL_S
 
 
-async def finished(browser):
+async def wait_for_job_page(browser):
     """Reload the open job page until the job has ended, and return its HTML."""
     async with asyncio.timeout(30):
         text = await browser.open(browser.page.url.path)

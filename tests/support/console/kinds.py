@@ -1,7 +1,7 @@
 """Events of each kind, created with the console's form."""
 
 from tests.support.console.forms import form_of
-from tests.support.series.series import dates, settled
+from tests.support.series.series import dates, wait_for_series
 
 HOSTS = "\n".join(f"Subject {number}, Room {number}" for number in range(1, 41))
 BLOOD_DRIVE = {
@@ -40,15 +40,15 @@ async def submit(member, fields):
     return await member.send(initial | {"title": "Harbour days", "pay": "at_door"} | fields)
 
 
-async def opened(house, member, fields):
+async def create_and_open(platform, member, fields):
     """Create and open an event or a whole series, and return the first event's JSON."""
     page = await submit(member, fields)
     assert member.page.url.query == b"done=created", page
     created = member.page.url.path.rpartition("/")[2]
     events = [created]
     if "series" in member.page.url.path:
-        await settled(house, created)
-        events = [date["event"] for date in await dates(house, created)]
+        await wait_for_series(platform, created)
+        events = [date["event"] for date in await dates(platform, created)]
     for event in events:
-        assert (await house.organizer.post(f"/v1/events/{event}/open")).is_success
-    return (await house.organizer.get(f"/v1/events/{events[0]}")).json()
+        assert (await platform.organizer.post(f"/v1/events/{event}/open")).is_success
+    return (await platform.organizer.get(f"/v1/events/{events[0]}")).json()

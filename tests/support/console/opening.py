@@ -1,6 +1,6 @@
 """What an organizer enters before opening a paid event."""
 
-from tests.support.house import EVENT
+from tests.support.platform import EVENT
 
 PAID = EVENT | {
     "slug": "gala",

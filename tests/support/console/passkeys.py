@@ -5,9 +5,9 @@ from __future__ import annotations
 from tests.support.console.browsing import Browser
 
 
-async def send(house, credential):
+async def send(platform, credential):
     """Submit the credential from a new browser session, and return the response."""
-    browser = Browser(house.client())
+    browser = Browser(platform.client())
     await browser.open("/console/sign-in")
     await browser.send({"credential": credential}, "/console/sign-in/passkey")
     return browser.page

@@ -11,8 +11,8 @@ import segno
 from PIL import Image, ImageChops, ImageDraw, ImageFilter
 
 SIZE = (640, 480)
-FOCUS = 700  # in pixels
-MODULE = 8
+FOCAL_LENGTH = 700  # in pixels
+MODULE_PIXELS = 8
 
 
 class Photo(NamedTuple):
@@ -22,10 +22,10 @@ class Photo(NamedTuple):
     jpeg: bytes
 
 
-def drawn(code: segno.QRCode) -> Image.Image:
+def render_code(code: segno.QRCode) -> Image.Image:
     """Render a QR code as a greyscale image with a white border."""
     buffer = io.BytesIO()
-    code.save(buffer, kind="png", scale=MODULE, border=4)
+    code.save(buffer, kind="png", scale=MODULE_PIXELS, border=4)
     return Image.open(buffer).convert("L")
 
 
@@ -33,15 +33,15 @@ def photo(seed: int, text: str) -> Photo:
     """A photo of a code. The same seed gives the same one."""
     rnd = random.Random(seed)
     code = segno.make(text, error=rnd.choice("LMQH"), boost_error=False, micro=False)
-    paper = drawn(code)
-    modules = paper.width / MODULE
+    paper = render_code(code)
+    modules = paper.width / MODULE_PIXELS
     if rnd.random() < 0.15:
         paper = ImageChops.invert(paper)
     side, tilt = rnd.uniform(max(120, modules * 3), 420), rnd.uniform(0, 0.6)
-    coefficients = _seen(paper.width, side, tilt, rnd)
+    coefficients = _perspective(paper.width, side, tilt, rnd)
     mask = Image.new("L", paper.size, 255).transform(SIZE, Image.Transform.PERSPECTIVE, coefficients)
     image = paper.transform(SIZE, Image.Transform.PERSPECTIVE, coefficients, Image.Resampling.BICUBIC)
-    image = Image.composite(image, _table(rnd), mask)
+    image = Image.composite(image, _background(rnd), mask)
     image = image.filter(ImageFilter.GaussianBlur(rnd.uniform(0, 0.35) * side / modules * math.cos(tilt)))
     image = ImageChops.multiply(image, _light(rnd))
     # Use `rnd` for the noise, so that it is reproducible.
@@ -52,7 +52,7 @@ def photo(seed: int, text: str) -> Photo:
     return Photo(text, buffer.getvalue())
 
 
-def _table(rnd: random.Random) -> Image.Image:
+def _background(rnd: random.Random) -> Image.Image:
     """Return a background of random rectangles."""
     table = Image.new("L", SIZE, rnd.randint(60, 230))
     draw = ImageDraw.Draw(table)
@@ -70,7 +70,7 @@ def _light(rnd: random.Random) -> Image.Image:
     return light.point([round(255 * (darkest + (1 - darkest) * level / 255)) for level in range(256)])
 
 
-def _seen(width: int, side: float, tilt: float, rnd: random.Random) -> tuple[float, ...]:
+def _perspective(width: int, side: float, tilt: float, rnd: random.Random) -> tuple[float, ...]:
     """Maps points of the photo to points of a square sheet, turned and tilted in front of the camera."""
     turn, scale = rnd.uniform(0, 2 * math.pi), side / width
     cos, sin = math.cos(turn) * scale, math.sin(turn) * scale
@@ -79,9 +79,9 @@ def _seen(width: int, side: float, tilt: float, rnd: random.Random) -> tuple[flo
     edge = [cos, sin * math.cos(tilt), sin * math.sin(tilt)]
     other = [-sin, cos * math.cos(tilt), cos * math.sin(tilt)]
     middle = [-width / 2 * (a + b) for a, b in zip(edge, other, strict=True)]
-    middle[2] += FOCUS
+    middle[2] += FOCAL_LENGTH
     (a, d, g), (b, e, h), (c, f, i) = (
-        (FOCUS * u + x * w, FOCUS * v + y * w, w) for u, v, w in (edge, other, middle)
+        (FOCAL_LENGTH * u + x * w, FOCAL_LENGTH * v + y * w, w) for u, v, w in (edge, other, middle)
     )
     inverse = (
         e * i - f * h, c * h - b * i, b * f - c * e,

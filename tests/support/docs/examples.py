@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.docs import pages
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from tests.support.paths import ROOT
 
-SAME = frozenset(
+EXACT_FIELDS = frozenset(
     {"due_minor", "type", "title", "status", "refusal", "slug", "category", "name", "email", "key"}
 )
-ANSWERS = (("json", "answer"), ("json", "lines"))
+RESPONSE_BLOCKS = (("json", "answer"), ("json", "lines"))
 TIMEOUT_S = 60.0
 QUICK_START = pages.DOCS / "api/index.md"
 
@@ -29,7 +29,7 @@ def examples(page: Path) -> list[pages.Block]:
     return [block for block in pages.blocks(pages.read(page)) if block.info[:2] == ("sh", "example")]
 
 
-def script(page: Path, platform: Platform, outputs: Path) -> str:
+def script(page: Path, platform: ServerProcess, outputs: Path) -> str:
     """One shell script of all examples; what each prints goes to a file named after its line."""
     parts = ["set -eu"]
     for block in examples(page):
@@ -44,7 +44,7 @@ def script(page: Path, platform: Platform, outputs: Path) -> str:
     return "\n".join(parts) + "\n"
 
 
-async def follow(page: Path, platform: Platform, work: Path, **variables: str) -> None:
+async def follow(page: Path, platform: ServerProcess, work: Path, **variables: str) -> None:
     """Follow a page of the API manual as a reader does, and check that it responds as documented."""
     variables |= {"URL": platform.url, "KEY": await platform.key()}
     if shutil.which("curl") is None:
@@ -55,7 +55,7 @@ async def follow(page: Path, platform: Platform, work: Path, **variables: str) -
 
 
 async def run(
-    page: Path, platform: Platform, work: Path, variables: dict[str, str], after: Path | None = None
+    page: Path, platform: ServerProcess, work: Path, variables: dict[str, str], after: Path | None = None
 ) -> Path:
     """Run a page's examples, `after` those of another page in one shell; returns the folder of outputs."""
     outputs, earlier_outputs = work / "outputs", work / "earlier-outputs"
@@ -102,31 +102,31 @@ def with_stand_in(work: Path) -> dict[str, str]:
     return {"PATH": f"{folder}{os.pathsep}{os.environ['PATH']}"}
 
 
-def difference(documented: Any, actual: Any, at: str = "$") -> str:
+def difference(documented: Any, actual: Any, path: str = "$") -> str:
     """Describe the first difference between a response and its documented shape, or return ""."""
     if isinstance(documented, dict):
         if not isinstance(actual, dict):
-            return f"{at} is {actual!r}"
+            return f"{path} is {actual!r}"
         for name, value in documented.items():
             if name not in actual:
-                return f"{at}.{name} is missing in {json.dumps(actual)[:2000]}"
-            if name in SAME and isinstance(value, str | int) and value != actual[name]:
-                return f"{at}.{name} is {actual[name]!r}, not {value!r}"
-            mismatch = difference(value, actual[name], f"{at}.{name}")
+                return f"{path}.{name} is missing in {json.dumps(actual)[:2000]}"
+            if name in EXACT_FIELDS and isinstance(value, str | int) and value != actual[name]:
+                return f"{path}.{name} is {actual[name]!r}, not {value!r}"
+            mismatch = difference(value, actual[name], f"{path}.{name}")
             if mismatch:
                 return mismatch
         return ""
     if isinstance(documented, list):
         if not isinstance(actual, list) or len(actual) < len(documented):
-            return f"{at} is {actual!r}"
+            return f"{path} is {actual!r}"
         pairs = enumerate(zip(documented, actual, strict=False))
         return next(
-            (mismatch for index, (a, b) in pairs if (mismatch := difference(a, b, f"{at}[{index}]"))), ""
+            (mismatch for index, (a, b) in pairs if (mismatch := difference(a, b, f"{path}[{index}]"))), ""
         )
-    return "" if type(documented) is type(actual) else f"{at} is {actual!r}, documented as {documented!r}"
+    return "" if type(documented) is type(actual) else f"{path} is {actual!r}, documented as {documented!r}"
 
 
-def told(text: str, info: tuple[str, ...]) -> Any:
+def parse_output(text: str, info: tuple[str, ...]) -> Any:
     """Parse text as JSON, or as JSON Lines if the code block says so."""
     return [json.loads(line) for line in text.splitlines()] if "lines" in info else json.loads(text)
 
@@ -138,9 +138,11 @@ def compare(page: Path, outputs: Path) -> None:
     for block in pages.blocks(pages.read(page)):
         if block.info[:2] == ("sh", "example"):
             last = block
-        elif block.info[:2] in ANSWERS:
+        elif block.info[:2] in RESPONSE_BLOCKS:
             assert last is not None, f"{page.name}:{block.line} follows no example"
-            mismatch = difference(told(block.text, block.info), told(printed[last.line], block.info))
+            mismatch = difference(
+                parse_output(block.text, block.info), parse_output(printed[last.line], block.info)
+            )
             assert not mismatch, f"{page.name}:{block.line}: {mismatch}"
 
 

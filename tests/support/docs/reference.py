@@ -37,7 +37,7 @@ The `type` of a [webhook](webhooks.md) contains its kind, as in `veltrix.registr
 """
 
 
-def who(operation: Operation) -> str:
+def scope_label(operation: Operation) -> str:
     """Return the text of an operation's `Scope` column."""
     open_to = operation.open_to or Audience.NOBODY
     if operation.scope is None or Audience.EVERYBODY in open_to:
@@ -51,7 +51,7 @@ def operations_page(operations: Iterable[Operation]) -> str:
     """docs/api/operations.md: the core, a table for each topic, and the deprecated operations."""
     rows, deprecated = defaultdict(list), []
     for operation in operations:
-        row = f"| `{operation.method} {operation.path}` | {who(operation)} | `{operation.name}` |"
+        row = f"| `{operation.method} {operation.path}` | {scope_label(operation)} | `{operation.name}` |"
         if operation.name in REPLACEMENTS:
             deprecated.append(f"{row} `{REPLACEMENTS[operation.name]}` |")
         else:

@@ -16,7 +16,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.rules.bridge.accounts import _full_account, account_of
 
-BEYOND = (Pot.OUTSIDE, Pot.TRANSIT)
+EXTERNAL_POTS = (Pot.OUTSIDE, Pot.TRANSIT)
 
 
 def check_account(event, registration):
@@ -28,7 +28,7 @@ def check_account(event, registration):
     if event.status is not EventStatus.CANCELLED:
         assert account.total_minor() == registration.total_minor()
     assert all(row.amount_minor > 0 for row in (*account.funds, *account.charges))
-    assert {funds.pot for funds in account.funds}.isdisjoint({*BEYOND, Pot.UNASSIGNED})
+    assert {funds.pot for funds in account.funds}.isdisjoint({*EXTERNAL_POTS, Pot.UNASSIGNED})
     unpaid = Counter({(c.seat, c.order, c.pot): c.amount_minor for c in account.charges})
     for funds in account.funds:
         if funds.pot in (Pot.PRICE, Pot.FEE):
@@ -39,7 +39,7 @@ def check_account(event, registration):
     if account.due_minor():
         assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), "own money pays first"
     if registration.account is UNSET:
-        derived = _full_account(registration, lambda seat: rates_of(event.spec.category(seat.category)))
+        derived = _full_account(registration, lambda ticket: rates_of(event.spec.category(ticket.category)))
         assert (account.charges, set(account.funds), account.payments, account.refunds) == (
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
         ), "the shortcut gives the same account"  # fmt: skip

@@ -49,7 +49,7 @@ def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
     return event_spec(**settings | changes)
 
 
-def of_decision(judgement: Judgement) -> Registration:
+def registration_after(judgement: Judgement) -> Registration:
     """Return the registration in a decision's last fact."""
     registration = judgement.facts[-1].registration
     assert registration is not None, judgement.decision.detail
@@ -58,13 +58,15 @@ def of_decision(judgement: Judgement) -> Registration:
 
 def addons(registration: Registration) -> dict[str, AddOnStatus]:
     """Return the status of each add-on by its key."""
-    return {seat.category: seat.addon.status for seat in registration.seats if seat.addon is not UNSET}
+    return {
+        ticket.category: ticket.addon.status for ticket in registration.seats if ticket.addon is not UNSET
+    }
 
 
 def with_workshop(partition: Partition, event: str, *keys: str, **options: Any) -> Registration:
     """Register with the given add-ons, by default the Rust workshop."""
     chosen = tuple((0, key) for key in keys or ("rust",))
-    return of_decision(partition.register(event, "std", addons=chosen, **options))
+    return registration_after(partition.register(event, "std", addons=chosen, **options))
 
 
 def by_contact(partition: Partition, registration: Registration, body: ask.Command) -> Judgement:
@@ -73,8 +75,10 @@ def by_contact(partition: Partition, registration: Registration, body: ask.Comma
     return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 
 
-def by_ticket(partition: Partition, registration: Registration, seat: Ticket, body: ask.Command) -> Judgement:
+def by_ticket(
+    partition: Partition, registration: Registration, ticket: Ticket, body: ask.Command
+) -> Judgement:
     """Decide a command that an attendee sends with their ticket's link."""
     return partition.ask(
-        body, registration.event, actor=Actor.REGISTRANT, holder=seat.holder, seat=seat.number
+        body, registration.event, actor=Actor.REGISTRANT, holder=ticket.holder, seat=ticket.number
     )

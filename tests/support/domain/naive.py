@@ -36,7 +36,7 @@ SKIPPED_SHOWN = 16
 
 
 @dataclass
-class Place:
+class ModelItem:
     """A ticket or an add-on. For an add-on, `ticket` is the number of its ticket."""
 
     number: int
@@ -44,24 +44,24 @@ class Place:
     price: int
     active: bool = True
     holder: int = 1
-    in_ms: int | None = None
+    checked_in_ms: int | None = None
     key_id: str | None = None
     person: str | None = None
     code: str | None = None
-    gone: bool = False
+    transferred: bool = False
     ticket: int | None = None
-    asked: int = 0
+    requested_offset: int = 0
     addon: str = ""
-    until: int | None = None
+    held_until_ms: int | None = None
 
 
 @dataclass
-class Claim:
+class ModelRegistration:
     id: str
     arrival: int
     status: Status
     person: str
-    places: list[Place]
+    items: list[ModelItem]
     code: str | None
     key_id: str
     version: int = 0
@@ -73,21 +73,21 @@ class Claim:
     method: str | None = None
     paid: int = 0
 
-    def going(self) -> list[Place]:
+    def active_items(self) -> list[ModelItem]:
         """Return the tickets and add-ons that were not cancelled individually."""
-        return [item for item in self.places if item.active]
+        return [item for item in self.items if item.active]
 
-    def placed(self) -> list[Place]:
+    def capacity_items(self) -> list[ModelItem]:
         """Return the items that use capacity once the registration is admitted."""
-        return [item for item in self.going() if item.addon != "waiting"]
+        return [item for item in self.active_items() if item.addon != "waiting"]
 
-    def tickets(self) -> list[Place]:
+    def tickets(self) -> list[ModelItem]:
         """Return the active tickets, without add-ons."""
-        return [item for item in self.going() if item.ticket is None]
+        return [item for item in self.active_items() if item.ticket is None]
 
 
 @dataclass
-class Happening:
+class ModelEvent:
     """An event with every registration that was ever admitted or waitlisted."""
 
     id: str
@@ -95,10 +95,10 @@ class Happening:
     spec: EventSpec
     status: EventStatus = EventStatus.DRAFT
     version: int = 1
-    claims: list[Claim] = field(default_factory=list)
+    registrations: list[ModelRegistration] = field(default_factory=list)
     reminded: int = 0
 
-    def draws(self, categories: list[str]) -> Counter[str]:
+    def pool_demand(self, categories: list[str]) -> Counter[str]:
         """Count the seats that these ticket types take from each pool."""
         return Counter(
             pool
@@ -108,14 +108,16 @@ class Happening:
             for pool in kind.pools
         )
 
-    def needs(self, registration: Claim) -> Counter[str]:
+    def needs(self, registration: ModelRegistration) -> Counter[str]:
         """Count the seats that a registration takes from each pool."""
-        return self.draws([item.category for item in registration.placed()])
+        return self.pool_demand([item.category for item in registration.capacity_items()])
 
     def taken(self, pool: str) -> int:
         """Held and confirmed seats of a pool, counted one by one."""
         return sum(
-            self.needs(registration)[pool] for registration in self.claims if registration.status in SEATED
+            self.needs(registration)[pool]
+            for registration in self.registrations
+            if registration.status in SEATED
         )
 
     def capacity(self, pool: str) -> int:
@@ -128,41 +130,43 @@ class Happening:
         """Whether a whole party finds room."""
         return all(self.free(pool) >= count for pool, count in needs.items())
 
-    def line(self) -> list[Claim]:
+    def waitlist(self) -> list[ModelRegistration]:
         """Return the waitlisted registrations in arrival order."""
-        waiting = [registration for registration in self.claims if registration.status is Status.WAITLISTED]
+        waiting = [
+            registration for registration in self.registrations if registration.status is Status.WAITLISTED
+        ]
         return sorted(waiting, key=lambda registration: registration.arrival)
 
     def strict(self) -> bool:
         """Whether newcomers queue even where those who wait cannot use what is free."""
         return self.spec.waitlist is not None and self.spec.waitlist.mode is WaitlistMode.STRICT
 
-    def in_the_way_of(self, registration: Claim) -> list[Claim]:
+    def waiting_ahead_of(self, registration: ModelRegistration) -> list[ModelRegistration]:
         """Return the earlier waitlisted registrations that need one of the same pools."""
         pools = set(self.needs(registration))
         return [
             other
-            for other in self.line()
+            for other in self.waitlist()
             if other.arrival < registration.arrival and pools & set(self.needs(other))
         ]
 
-    def behind_the_line(self, needs: Counter[str]) -> bool:
+    def must_queue(self, needs: Counter[str]) -> bool:
         """Whether a newcomer must let those who wait go first."""
         if self.strict():
-            return any(self.needs(registration)[pool] for registration in self.line() for pool in needs)
-        return any(self.has_room(self.needs(registration)) for registration in self.line())
+            return any(self.needs(registration)[pool] for registration in self.waitlist() for pool in needs)
+        return any(self.has_room(self.needs(registration)) for registration in self.waitlist())
 
-    def of_person(self, person: str) -> list[Claim]:
+    def of_person(self, person: str) -> list[ModelRegistration]:
         """A person's active registrations."""
         return [
             registration
-            for registration in self.claims
+            for registration in self.registrations
             if registration.person == person and registration.status in ACTIVE
         ]
 
-    def find(self, registration_id: str) -> Claim | None:
+    def find(self, registration_id: str) -> ModelRegistration | None:
         return next(
-            (registration for registration in self.claims if registration.id == registration_id), None
+            (registration for registration in self.registrations if registration.id == registration_id), None
         )
 
     def ends_ms(self) -> int:
@@ -171,7 +175,7 @@ class Happening:
 
 
 @dataclass(frozen=True)
-class Said:
+class ModelFact:
     """The parts of a fact that the model predicts."""
 
     kind: FactKind
@@ -185,10 +189,10 @@ class Expected:
 
     outcome: Outcome
     refusal: Refusal | None = None
-    facts: list[Said] = field(default_factory=list)
+    facts: list[ModelFact] = field(default_factory=list)
 
 
-Own = list[Said] | set[Refusal]
+FactsOrRefusals = list[ModelFact] | set[Refusal]
 
 
 class Naive:
@@ -196,9 +200,9 @@ class Naive:
 
     def __init__(self, promotions_max: int) -> None:
         self.promotions_max = promotions_max
-        self.events: dict[str, Happening] = {}
-        self.answered: dict[str, str] = {}
-        self.owed = False  # whether the last decision left promotions for the next
+        self.events: dict[str, ModelEvent] = {}
+        self.fingerprints: dict[str, str] = {}
+        self.promotions_pending = False  # whether the last decision left promotions for the next
         self.now = 0
 
     def decide(self, envelope: Envelope, offset: int, append_ms: int, new_id: str) -> Expected:
@@ -206,10 +210,10 @@ class Naive:
         before = self.now
         if envelope.stamp_ms is not None and envelope.stamp_ms >= 0:
             self.now = max(self.now, min(append_ms, envelope.stamp_ms + 5_000))
-        if envelope.id in self.answered:
-            same = self.answered[envelope.id] == envelope.fingerprint
+        if envelope.id in self.fingerprints:
+            same = self.fingerprints[envelope.id] == envelope.fingerprint
             return Expected(Outcome.DUPLICATE if same else Outcome.KEY_REUSED)
-        self.answered[envelope.id] = envelope.fingerprint
+        self.fingerprints[envelope.id] = envelope.fingerprint
         if isinstance(envelope.body, ask.CorrectTime):
             assert envelope.stamp_ms is not None
             corrected = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
@@ -219,12 +223,12 @@ class Naive:
         if event is not None and event.organizer != envelope.organizer:
             event = None
         facts = self._promote(event, self.promotions_max, offering=False)
-        result = self._own(event, envelope, offset, new_id)
+        result = self._apply_command(event, envelope, offset, new_id)
         refusal = min(result, key=PRECEDENCE.index) if isinstance(result, set) else None
         if not isinstance(result, set):
             own_facts = result
         elif isinstance(envelope.body, ask.Register) and event is not None:
-            own_facts = [Said(FactKind.REGISTRATION_REFUSED, new_id)]
+            own_facts = [ModelFact(FactKind.REGISTRATION_REFUSED, new_id)]
         else:
             own_facts = []
         offering = isinstance(envelope.body, ask.ContinuePromotions) or any(
@@ -232,34 +236,35 @@ class Naive:
         )
         after = self._promote(event, self.promotions_max - len(facts), offering=offering)
         if event is not None:
-            self.owed = (
-                len(facts) + len(after) == self.promotions_max and self._lucky(event, offering) is not None
+            self.promotions_pending = (
+                len(facts) + len(after) == self.promotions_max
+                and self._next_to_promote(event, offering) is not None
             )
         outcome = Outcome.ACCEPTED if refusal is None else Outcome.REFUSED
         facts = [*facts, *own_facts, *after]
-        for registration in event.claims if event is not None else ():
+        for registration in event.registrations if event is not None else ():
             if any(fact.subject == registration.id for fact in facts):
                 registration.changed = self.now
         return Expected(outcome, refusal, facts)
 
-    def _lucky(self, event: Happening, offering: bool) -> Claim | None:
+    def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
         """Return the next registration to promote from the waitlist, if any."""
         if not promotes(event) or self.now >= event.ends_ms():
             return None
-        for registration in event.line():
+        for registration in event.waitlist():
             if event.has_room(event.needs(registration)) and (
-                offering or not event.strict() or not event.in_the_way_of(registration)
+                offering or not event.strict() or not event.waiting_ahead_of(registration)
             ):
                 return registration
         return None
 
-    def _promote(self, event: Happening | None, limit: int, *, offering: bool) -> list[Said]:
-        facts: list[Said] = []
+    def _promote(self, event: ModelEvent | None, limit: int, *, offering: bool) -> list[ModelFact]:
+        facts: list[ModelFact] = []
         while event is not None and len(facts) < limit:
-            promoted = self._lucky(event, offering)
+            promoted = self._next_to_promote(event, offering)
             if promoted is None:
                 break
-            passed = event.in_the_way_of(promoted)
+            passed = event.waiting_ahead_of(promoted)
             skipped: list[tuple[str, str, int, int]] = []
             sizes: list[Counter[str]] = []
             for registration in passed:
@@ -270,10 +275,12 @@ class Naive:
                 short = min(pool for pool, count in needs.items() if event.free(pool) < count)
                 skipped.append((registration.id, short, needs[short], event.free(short)))
             self._seat(event, promoted)
-            facts.append(Said(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN])))
+            facts.append(
+                ModelFact(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN]))
+            )
         return facts
 
-    def _seat(self, event: Happening, registration: Claim) -> None:
+    def _seat(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.version += 1
         registration.status = Status.CONFIRMED
         if event.spec.holds is not None:
@@ -281,7 +288,9 @@ class Naive:
             registration.holds += 1
             registration.deadline = min(self.now + event.spec.holds.ttl_s * 1000, event.ends_ms())
 
-    def _own(self, event: Happening | None, envelope: Envelope, offset: int, new_id: str) -> Own:
+    def _apply_command(
+        self, event: ModelEvent | None, envelope: Envelope, offset: int, new_id: str
+    ) -> FactsOrRefusals:
         body = envelope.body
         if isinstance(body, ask.CreateEvent):
             if any(
@@ -289,15 +298,15 @@ class Naive:
                 for other in self.events.values()
             ):
                 return {Refusal.SLUG_TAKEN}
-            self.events[new_id] = Happening(new_id, envelope.organizer, body.spec)
-            return [Said(FactKind.EVENT_CREATED, new_id)]
+            self.events[new_id] = ModelEvent(new_id, envelope.organizer, body.spec)
+            return [ModelFact(FactKind.EVENT_CREATED, new_id)]
         if event is None:
             return {Refusal.UNKNOWN_EVENT}
         handler = self._handlers().get(type(body))
         if handler is None:
             erased = isinstance(body, ask.ErasePerson)
-            return [Said(FactKind.PERSON_ERASED, event.id)] if erased else []
-        result: Own = handler(event, envelope, body, offset, new_id)
+            return [ModelFact(FactKind.PERSON_ERASED, event.id)] if erased else []
+        result: FactsOrRefusals = handler(event, envelope, body, offset, new_id)
         return result
 
     def _handlers(self) -> dict[type[ask.Command], Any]:
@@ -305,7 +314,7 @@ class Naive:
             ask.ChangeEvent: self._change,
             ask.OpenEvent: self._open,
             ask.CloseEvent: self._close,
-            ask.CancelEvent: self._call_off,
+            ask.CancelEvent: self._cancel_event,
             ask.EndEvent: self._end,
             ask.Remind: self._remind,
             ask.Register: self._register,
@@ -318,15 +327,15 @@ class Naive:
             ask.Move: self._move,
             ask.Transfer: self._transfer,
             ask.ChangeAnswers: self._answers,
-            ask.RemoveAttendee: self._take_out,
+            ask.RemoveAttendee: self._remove_attendee,
             ask.AttributeKey: self._attribute,
             ask.CheckIn: self._check_in,
         }
 
     # -- the event -------------------------------------------------------------------------------
 
-    def _change(self, event: Happening, _: Envelope, body: ask.ChangeEvent, *__: Any) -> Own:
-        reasons = over(event)
+    def _change(self, event: ModelEvent, _: Envelope, body: ask.ChangeEvent, *__: Any) -> FactsOrRefusals:
+        reasons = ended_refusals(event)
         if body.if_version != event.version:
             reasons.add(Refusal.VERSION_CONFLICT)
         lost = {pool.key for pool in event.spec.pools} - {pool.key for pool in body.spec.pools}
@@ -336,39 +345,39 @@ class Naive:
             return reasons or []
         event.spec = body.spec
         event.version += 1
-        return [Said(FactKind.EVENT_CHANGED, event.id)]
+        return [ModelFact(FactKind.EVENT_CHANGED, event.id)]
 
-    def _turn(self, event: Happening, status: EventStatus, kind: FactKind) -> Own:
+    def _set_status(self, event: ModelEvent, status: EventStatus, kind: FactKind) -> FactsOrRefusals:
         if event.status is status:
             return []
         event.status = status
         event.version += 1
-        return [Said(kind, event.id)]
+        return [ModelFact(kind, event.id)]
 
-    def _open(self, event: Happening, *_: Any) -> Own:
-        return over(event) or self._turn(event, EventStatus.OPEN, FactKind.EVENT_OPENED)
+    def _open(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
+        return ended_refusals(event) or self._set_status(event, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
-    def _close(self, event: Happening, *_: Any) -> Own:
-        reasons = over(event) | ({Refusal.NOT_OPEN} if event.status is EventStatus.DRAFT else set())
-        return reasons or self._turn(event, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
+    def _close(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
+        reasons = ended_refusals(event) | ({Refusal.NOT_OPEN} if event.status is EventStatus.DRAFT else set())
+        return reasons or self._set_status(event, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
-    def _call_off(self, event: Happening, *_: Any) -> Own:
-        reasons = over(event) - {Refusal.EVENT_CANCELLED}
+    def _cancel_event(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
+        reasons = ended_refusals(event) - {Refusal.EVENT_CANCELLED}
         if self.now < event.ends_ms() + 14 * 86_400_000:
             reasons.discard(Refusal.EVENT_ENDED)
-        return reasons or self._turn(event, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
+        return reasons or self._set_status(event, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
-    def _end(self, event: Happening, *_: Any) -> Own:
+    def _end(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
         if event.status is EventStatus.ENDED:
             return []
-        reasons = over(event)
+        reasons = ended_refusals(event)
         if event.status is EventStatus.DRAFT:
             reasons.add(Refusal.NOT_OPEN)
         if self.now < event.ends_ms():
             reasons.add(Refusal.NOT_ENDED_YET)
-        return reasons or self._turn(event, EventStatus.ENDED, FactKind.EVENT_ENDED)
+        return reasons or self._set_status(event, EventStatus.ENDED, FactKind.EVENT_ENDED)
 
-    def _remind(self, event: Happening, *_: Any) -> Own:
+    def _remind(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
         if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
             return []
         hours = (24,) if event.spec.reminders is None else event.spec.reminders
@@ -378,54 +387,58 @@ class Naive:
             return []
         event.reminded = self.now
         event.version += 1
-        return [Said(FactKind.EVENT_REMINDED, event.id)]
+        return [ModelFact(FactKind.EVENT_REMINDED, event.id)]
 
     # -- registering -----------------------------------------------------------------------------
 
     def _register(
-        self, event: Happening, envelope: Envelope, body: ask.Register, offset: int, new_id: str
-    ) -> Own:
+        self, event: ModelEvent, envelope: Envelope, body: ask.Register, offset: int, new_id: str
+    ) -> FactsOrRefusals:
         public = envelope.actor is Actor.REGISTRANT
         spec = event.spec
-        reasons = over(event)
+        reasons = ended_refusals(event)
         if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
             reasons.add(Refusal.NOT_OPEN)
         if public:
-            reasons |= out_of_window(spec, self.now) | code_trouble(event, body)
-        reasons |= form_trouble(spec, body.form_version)
+            reasons |= window_refusals(spec, self.now) | code_refusals(event, body)
+        reasons |= form_refusals(spec, body.form_version)
         for key in body.categories:
-            reasons |= category_trouble(spec, key, public, self.now)
+            reasons |= ticket_type_refusals(spec, key, public, self.now)
         if not 1 <= len(body.categories) <= spec.seats_per_registration:
             reasons.add(Refusal.PARTY_TOO_LARGE)
-        reasons |= person_trouble(event, body.person, len(body.categories))
+        reasons |= person_refusals(event, body.person, len(body.categories))
         if reasons:
             return reasons
-        needs = event.draws(list(body.categories))
+        needs = event.pool_demand(list(body.categories))
         number = 1 + max(
-            (item.number for registration in event.claims for item in registration.places), default=0
+            (item.number for registration in event.registrations for item in registration.items), default=0
         )
         prices = {kind.key: kind.price_minor for kind in spec.categories}
-        items = [Place(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
-        registration = Claim(
+        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
+        registration = ModelRegistration(
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
         )
-        if event.has_room(needs) and not event.behind_the_line(needs):
+        if event.has_room(needs) and not event.must_queue(needs):
             self._seat(event, registration)
-            event.claims.append(registration)
+            event.registrations.append(registration)
             held = registration.status is Status.HELD
-            return [Said(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
+            return [
+                ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)
+            ]
         if spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return {Refusal.FULL}
-        if len(event.line()) >= spec.waitlist.size:
+        if len(event.waitlist()) >= spec.waitlist.size:
             return {Refusal.WAITLIST_FULL}
         registration.version = 1
-        event.claims.append(registration)
-        return [Said(FactKind.REGISTRATION_WAITLISTED, new_id)]
+        event.registrations.append(registration)
+        return [ModelFact(FactKind.REGISTRATION_WAITLISTED, new_id)]
 
     # -- what becomes of a registration ----------------------------------------------------------
 
-    def _confirm(self, event: Happening, envelope: Envelope, body: ask.ConfirmHold, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _confirm(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ConfirmHold, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status is Status.CONFIRMED and registration.holds:
@@ -437,10 +450,12 @@ class Naive:
             return {Refusal.ORGANIZER_MUST_CONFIRM}
         registration.status, registration.deadline = Status.CONFIRMED, None
         registration.ref = body.external_ref or registration.ref
-        return changed(registration, FactKind.REGISTRATION_CONFIRMED)
+        return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
-    def _extend(self, event: Happening, envelope: Envelope, body: ask.ExtendHold, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _extend(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ExtendHold, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status is not Status.HELD:
@@ -448,18 +463,20 @@ class Naive:
         assert registration.deadline is not None
         registration.deadline = min(max(registration.deadline, self.now + body.ttl_s * 1000), event.ends_ms())
         registration.holds += 1
-        return changed(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
+        return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
-    def _release(self, event: Happening, envelope: Envelope, body: ask.ReleaseHold, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _release(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ReleaseHold, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
         registration.status, registration.deadline = Status.CANCELLED, None
-        return changed(registration, FactKind.REGISTRATION_RELEASED)
+        return record_change(registration, FactKind.REGISTRATION_RELEASED)
 
-    def _expire(self, event: Happening, _: Envelope, body: ask.ExpireHold, *__: Any) -> Own:
+    def _expire(self, event: ModelEvent, _: Envelope, body: ask.ExpireHold, *__: Any) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
             registration is None
@@ -471,9 +488,9 @@ class Naive:
         if self.now < min(registration.deadline, event.ends_ms()):
             return {Refusal.HOLD_NOT_DUE}
         registration.status, registration.deadline = Status.EXPIRED, None
-        return changed(registration, FactKind.REGISTRATION_EXPIRED)
+        return record_change(registration, FactKind.REGISTRATION_EXPIRED)
 
-    def _correct(self, event: Happening, _: Envelope, body: ask.CorrectHold, *__: Any) -> Own:
+    def _correct(self, event: ModelEvent, _: Envelope, body: ask.CorrectHold, *__: Any) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
             registration is None
@@ -490,108 +507,116 @@ class Naive:
         earlier = min(registration.changed - body.ahead_ms, self.now) + length
         registration.deadline = min(max(earlier, self.now), event.ends_ms())
         registration.holds += 1
-        return changed(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
+        return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
-    def _cancel(self, event: Happening, envelope: Envelope, body: ask.Cancel, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _cancel(self, event: ModelEvent, envelope: Envelope, body: ask.Cancel, *_: Any) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status is Status.CANCELLED and body.seat is None:
             return []
-        cancelled = [item for item in registration.going() if body.seat in (None, item.number)]
+        cancelled = [item for item in registration.active_items() if body.seat in (None, item.number)]
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         if not cancelled:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        if envelope.actor is Actor.REGISTRANT and any(item.in_ms is not None for item in cancelled):
+        if envelope.actor is Actor.REGISTRANT and any(item.checked_in_ms is not None for item in cancelled):
             reasons.add(Refusal.SEAT_CHECKED_IN)
         if reasons:
             return reasons
-        if len(cancelled) == len(registration.going()):
+        if len(cancelled) == len(registration.active_items()):
             registration.status, registration.deadline = Status.CANCELLED, None
-            return changed(registration, FactKind.REGISTRATION_CANCELLED)
+            return record_change(registration, FactKind.REGISTRATION_CANCELLED)
         cancelled[0].active = False
-        return changed(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
+        return record_change(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
-    def _move(self, event: Happening, envelope: Envelope, body: ask.Move, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _move(self, event: ModelEvent, envelope: Envelope, body: ask.Move, *_: Any) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         public = envelope.actor is Actor.REGISTRANT
-        item = next((item for item in registration.going() if item.number == body.seat), None)
+        item = next((item for item in registration.active_items() if item.number == body.seat), None)
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         if item is None:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        elif public and item.in_ms is not None:
+        elif public and item.checked_in_ms is not None:
             reasons.add(Refusal.SEAT_CHECKED_IN)
-        reasons |= category_trouble(event.spec, body.category, public, self.now)
+        reasons |= ticket_type_refusals(event.spec, body.category, public, self.now)
         if reasons or item is None or item.category == body.category:
             return reasons or []
         if registration.status in SEATED:
-            extra = Counter(dict.fromkeys(event.draws([body.category]) - event.draws([item.category]), 1))
-            if not event.has_room(extra) or (extra and event.behind_the_line(extra)):
+            extra = Counter(
+                dict.fromkeys(event.pool_demand([body.category]) - event.pool_demand([item.category]), 1)
+            )
+            if not event.has_room(extra) or (extra and event.must_queue(extra)):
                 return {Refusal.FULL}
         item.category = body.category
         item.price = next(kind.price_minor for kind in event.spec.categories if kind.key == body.category)
-        return changed(registration, FactKind.REGISTRATION_MOVED)
+        return record_change(registration, FactKind.REGISTRATION_MOVED)
 
-    def _transfer(self, event: Happening, envelope: Envelope, body: ask.Transfer, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _transfer(
+        self, event: ModelEvent, envelope: Envelope, body: ask.Transfer, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
-        items = [item for item in registration.going() if body.seat in (None, item.number)]
+        items = [item for item in registration.active_items() if body.seat in (None, item.number)]
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         if not items:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        if any(item.in_ms is not None for item in items):
+        if any(item.checked_in_ms is not None for item in items):
             reasons.add(Refusal.SEAT_CHECKED_IN)
         if body.seat is None and body.person != registration.person:
-            reasons |= person_trouble(event, body.person, len(registration.going()))
+            reasons |= person_refusals(event, body.person, len(registration.active_items()))
         if reasons:
             return reasons
-        for item in registration.places if body.seat is None else items:
+        for item in registration.items if body.seat is None else items:
             item.holder += 1
             item.key_id = None if body.seat is None else body.box.key_id
         if body.seat is None:
             registration.person, registration.key_id = body.person, body.box.key_id
             registration.holder += 1
-        return changed(registration, FactKind.REGISTRATION_TRANSFERRED)
+        return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
-    def _answers(self, event: Happening, envelope: Envelope, body: ask.ChangeAnswers, *_: Any) -> Own:
-        registration, reasons = touch(event, envelope, body.registration)
+    def _answers(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ChangeAnswers, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
-        reasons |= form_trouble(event.spec, body.form_version)
+        reasons |= form_refusals(event.spec, body.form_version)
         if reasons:
             return reasons
         registration.key_id = body.box.key_id
-        return changed(registration, FactKind.REGISTRATION_CHANGED)
+        return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
-    def _take_out(self, event: Happening, envelope: Envelope, body: ask.RemoveAttendee, *_: Any) -> Own:
+    def _remove_attendee(
+        self, event: ModelEvent, envelope: Envelope, body: ask.RemoveAttendee, *_: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None:
             return {Refusal.UNKNOWN_REGISTRATION}
         if registration.version != envelope.version:
             return {Refusal.VERSION_CONFLICT}
         registration.key_id = body.box.key_id
-        return changed(registration, FactKind.REGISTRATION_CHANGED)
+        return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
-    def _attribute(self, event: Happening, _: Envelope, body: ask.AttributeKey, *__: Any) -> Own:
+    def _attribute(self, event: ModelEvent, _: Envelope, body: ask.AttributeKey, *__: Any) -> FactsOrRefusals:
         registration = event.find(body.registration)
         needed = registration is not None and registration.key_id == body.key_id and not body.whole
         return {Refusal.VERSION_CONFLICT} if needed else []
 
-    def _check_in(self, event: Happening, _: Envelope, body: ask.CheckIn, *__: Any) -> Own:
+    def _check_in(self, event: ModelEvent, _: Envelope, body: ask.CheckIn, *__: Any) -> FactsOrRefusals:
         if event.status is EventStatus.CANCELLED:
             return {Refusal.EVENT_CANCELLED}
         matches = [
             (registration, item)
-            for registration in event.claims
-            for item in registration.going()
+            for registration in event.registrations
+            for item in registration.active_items()
             if item.number == body.seat
         ]
         if not matches:
@@ -602,24 +627,26 @@ class Naive:
             reasons.add(Refusal.TICKET_REPLACED)
         if registration.status is not Status.CONFIRMED:
             reasons.add(Refusal.NOT_CONFIRMED)
-        if body.undo and item.in_ms is None:
+        if body.undo and item.checked_in_ms is None:
             reasons.add(Refusal.NOT_CHECKED_IN)
-        if not body.undo and item.in_ms is not None:
+        if not body.undo and item.checked_in_ms is not None:
             reasons.add(Refusal.ALREADY_CHECKED_IN)
         if reasons:
             return reasons
         at_ms = self.now if body.scanned_at_ms is None else min(self.now, body.scanned_at_ms)
-        item.in_ms = None if body.undo else at_ms
-        return changed(registration, FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN)
+        item.checked_in_ms = None if body.undo else at_ms
+        return record_change(
+            registration, FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+        )
 
 
-def changed(registration: Claim, kind: FactKind) -> list[Said]:
+def record_change(registration: ModelRegistration, kind: FactKind) -> list[ModelFact]:
     """Increment the registration's version and return the fact."""
     registration.version += 1
-    return [Said(kind, registration.id)]
+    return [ModelFact(kind, registration.id)]
 
 
-def promotes(event: Happening) -> bool:
+def promotes(event: ModelEvent) -> bool:
     """Whether those who wait may get seats."""
     waitlist = event.spec.waitlist
     if event.status is EventStatus.CLOSED:
@@ -627,14 +654,14 @@ def promotes(event: Happening) -> bool:
     return event.status is EventStatus.OPEN
 
 
-def over(event: Happening) -> set[Refusal]:
+def ended_refusals(event: ModelEvent) -> set[Refusal]:
     """Return the refusals that apply to a cancelled or ended event."""
     if event.status is EventStatus.CANCELLED:
         return {Refusal.EVENT_CANCELLED}
     return {Refusal.EVENT_ENDED} if event.status is EventStatus.ENDED else set()
 
 
-def out_of_window(spec: EventSpec, now: int) -> set[Refusal]:
+def window_refusals(spec: EventSpec, now: int) -> set[Refusal]:
     """Return the refusals that apply outside the sales windows."""
     spans = [(window.opens_ms or 0, window.closes_ms or 10**15) for window in spec.windows]
     if not spans or any(opens <= now < closes for opens, closes in spans):
@@ -642,7 +669,7 @@ def out_of_window(spec: EventSpec, now: int) -> set[Refusal]:
     return {Refusal.WINDOW_NOT_OPEN_YET if any(now < opens for opens, _ in spans) else Refusal.WINDOW_OVER}
 
 
-def code_trouble(event: Happening, body: ask.Register) -> set[Refusal]:
+def code_refusals(event: ModelEvent, body: ask.Register) -> set[Refusal]:
     codes = {code.hash: code for code in event.spec.access_codes}
     if not codes:
         return set()
@@ -655,19 +682,20 @@ def code_trouble(event: Happening, body: ask.Register) -> set[Refusal]:
     if code.categories and any(key not in code.categories for key in body.categories):
         reasons.add(Refusal.ACCESS_CODE_INVALID)
     used = sum(
-        registration.code == code.hash and registration.status in ACTIVE for registration in event.claims
+        registration.code == code.hash and registration.status in ACTIVE
+        for registration in event.registrations
     )
     if code.uses is not None and used >= code.uses:
         reasons.add(Refusal.ACCESS_CODE_USED_UP)
     return reasons
 
 
-def form_trouble(spec: EventSpec, version: int) -> set[Refusal]:
+def form_refusals(spec: EventSpec, version: int) -> set[Refusal]:
     known = range(spec.form.min_version, spec.form.version + 1)
     return set() if version in known else {Refusal.FORM_VERSION_OUTDATED}
 
 
-def category_trouble(spec: EventSpec, key: str, public: bool, now: int) -> set[Refusal]:
+def ticket_type_refusals(spec: EventSpec, key: str, public: bool, now: int) -> set[Refusal]:
     matches = [kind for kind in spec.categories if kind.key == key]
     if not matches:
         return {Refusal.UNKNOWN_CATEGORY}
@@ -678,7 +706,7 @@ def category_trouble(spec: EventSpec, key: str, public: bool, now: int) -> set[R
     return set() if on_sale else {Refusal.CATEGORY_NOT_ON_SALE}
 
 
-def person_trouble(event: Happening, person: str, seats: int) -> set[Refusal]:
+def person_refusals(event: ModelEvent, person: str, seats: int) -> set[Refusal]:
     """Return the per-person limits that `seats` more tickets would violate."""
     reasons: set[Refusal] = set()
     existing = event.of_person(person)
@@ -690,7 +718,9 @@ def person_trouble(event: Happening, person: str, seats: int) -> set[Refusal]:
     return reasons
 
 
-def touch(event: Happening, envelope: Envelope, registration_id: str) -> tuple[Claim | None, set[Refusal]]:
+def find_for_change(
+    event: ModelEvent, envelope: Envelope, registration_id: str
+) -> tuple[ModelRegistration | None, set[Refusal]]:
     """Return the registration, and any reasons why the sender may not change it."""
     reasons: set[Refusal] = set()
     if event.status is EventStatus.CANCELLED and envelope.actor is not Actor.SYSTEM:

@@ -15,21 +15,21 @@ from tests.support.domain.naive import (
     ACTIVE,
     SEATED,
     SKIPPED_SHOWN,
-    Claim,
-    Happening,
+    FactsOrRefusals,
+    ModelEvent,
+    ModelFact,
+    ModelItem,
+    ModelRegistration,
     Naive,
-    Own,
-    Place,
-    Said,
-    category_trouble,
-    changed,
-    code_trouble,
-    form_trouble,
-    out_of_window,
-    over,
-    person_trouble,
+    code_refusals,
+    ended_refusals,
+    find_for_change,
+    form_refusals,
+    person_refusals,
     promotes,
-    touch,
+    record_change,
+    ticket_type_refusals,
+    window_refusals,
 )
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Envelope
@@ -43,71 +43,72 @@ from veltrix.domain.outcomes import Refusal
 class Waiter:
     """A waitlist entry: a whole registration, or one of its add-ons."""
 
-    claim: Claim
-    place: Place | None
+    registration: ModelRegistration
+    addon: ModelItem | None
     arrival: int
     needs: Counter[str]
 
 
-def waiters(event: Happening) -> list[Waiter]:
+def waiters(event: ModelEvent) -> list[Waiter]:
     """Return all waitlist entries in arrival order."""
     waiting = []
-    for registration in event.claims:
+    for registration in event.registrations:
         if registration.status is Status.WAITLISTED:
             waiting.append(Waiter(registration, None, registration.arrival, event.needs(registration)))
         elif registration.status in SEATED:
             waiting += [
-                Waiter(registration, item, item.asked, event.draws([item.category]))
-                for item in registration.going()
+                Waiter(registration, item, item.requested_offset, event.pool_demand([item.category]))
+                for item in registration.active_items()
                 if item.addon == "waiting"
             ]
     return sorted(
-        waiting, key=lambda waiter: (waiter.arrival, waiter.claim.id, waiter.place and waiter.place.number)
+        waiting,
+        key=lambda waiter: (waiter.arrival, waiter.registration.id, waiter.addon and waiter.addon.number),
     )
 
 
-def ahead(event: Happening, waiter: Waiter) -> list[Waiter]:
+def ahead(event: ModelEvent, waiter: Waiter) -> list[Waiter]:
     """Return the earlier entries that lack seats in a pool that `waiter` also needs."""
     return [
         other
         for other in waiters(event)
-        if other.arrival < waiter.arrival and short(event, other, waiter.needs)
+        if other.arrival < waiter.arrival and lacks_shared_pool(event, other, waiter.needs)
     ]
 
 
-def short(event: Happening, other: Waiter, needs: Counter[str]) -> bool:
+def lacks_shared_pool(event: ModelEvent, other: Waiter, needs: Counter[str]) -> bool:
     """Whether a pool that both need has too few seats for the other one."""
     return any(event.free(pool) < other.needs[pool] for pool in needs if other.needs[pool])
 
 
-def behind(event: Happening, needs: Counter[str], excluded: Claim | None = None) -> bool:
+def must_queue(event: ModelEvent, needs: Counter[str], excluded: ModelRegistration | None = None) -> bool:
     """Return whether a new request must yield to a waitlist entry other than `excluded`."""
     for other in waiters(event):
-        if other.claim is excluded or not any(other.needs[pool] for pool in needs):
+        if other.registration is excluded or not any(other.needs[pool] for pool in needs):
             continue
-        if event.strict() and short(event, other, needs):
+        if event.strict() and lacks_shared_pool(event, other, needs):
             return True
         if event.has_room(other.needs) and not (event.strict() and ahead(event, other)):
             return True
     return False
 
 
-def total(registration: Claim) -> int:
+def total(registration: ModelRegistration) -> int:
     """Return the total price of an admitted registration, or 0."""
-    return sum(item.price for item in registration.placed()) if registration.status in SEATED else 0
+    return sum(item.price for item in registration.capacity_items()) if registration.status in SEATED else 0
 
 
-def first_owed(registration: Claim) -> int:
+def price_to_confirm(registration: ModelRegistration) -> int:
     """Return the price without add-ons that are held until paid."""
-    return sum(item.price for item in registration.placed() if item.addon != "held")
+    return sum(item.price for item in registration.capacity_items() if item.addon != "held")
 
 
-def addons_of(registration: Claim, ticket: Place) -> list[str]:
+def addons_of(registration: ModelRegistration, ticket: ModelItem) -> list[str]:
     """The add-ons that a ticket has or waits for."""
-    return [item.category for item in registration.going() if item.ticket == ticket.number]
+    return [item.category for item in registration.active_items() if item.ticket == ticket.number]
 
 
-def clashes(event: Happening, ticket: str, others: list[str], key: str) -> bool:
+def clashes(event: ModelEvent, ticket: str, others: list[str], key: str) -> bool:
     """Whether a ticket with these other add-ons cannot have this one."""
     kinds = {kind.key: kind for kind in event.spec.categories}
     kind = kinds.get(key)
@@ -117,7 +118,7 @@ def clashes(event: Happening, ticket: str, others: list[str], key: str) -> bool:
     return key in others or kind.group in groups or len(others) >= 10
 
 
-def codes_of(event: Happening) -> dict[str, AccessCode]:
+def codes_of(event: ModelEvent) -> dict[str, AccessCode]:
     """All codes by name, also those of batches."""
     codes = {code.hash: code for code in event.spec.access_codes}
     for batch in event.spec.code_batches:
@@ -136,15 +137,15 @@ def unlocks(code: AccessCode, key: str) -> bool:
     return key in code.categories or (not code.categories and code.locks)
 
 
-def locked(event: Happening) -> set[str]:
+def locked(event: ModelEvent) -> set[str]:
     """The categories that need a code."""
     everything = {kind.key for kind in event.spec.categories}
     return {key for code in codes_of(event).values() if code.locks for key in (code.categories or everything)}
 
 
-def used(event: Happening, name: str) -> int:
+def use_count(event: ModelEvent, name: str) -> int:
     """Count the uses of a code, whether recorded per ticket or per registration."""
-    active = [registration for registration in event.claims if registration.status in ACTIVE]
+    active = [registration for registration in event.registrations if registration.status in ACTIVE]
     return sum(
         (registration.code == name) + sum(ticket.code == name for ticket in registration.tickets())
         for registration in active
@@ -162,7 +163,7 @@ class NaiveTicketing(Naive):
 
     # -- the line --------------------------------------------------------------------------------
 
-    def _next(self, event: Happening, offering: bool) -> Waiter | None:
+    def _next(self, event: ModelEvent, offering: bool) -> Waiter | None:
         if not promotes(event) or self.now >= event.ends_ms():
             return None
         for waiter in waiters(event):
@@ -170,12 +171,12 @@ class NaiveTicketing(Naive):
                 return waiter
         return None
 
-    def _lucky(self, event: Happening, offering: bool) -> Claim | None:
+    def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
         waiter = self._next(event, offering)
-        return waiter and waiter.claim
+        return waiter and waiter.registration
 
-    def _promote(self, event: Happening | None, limit: int, *, offering: bool) -> list[Said]:
-        facts: list[Said] = []
+    def _promote(self, event: ModelEvent | None, limit: int, *, offering: bool) -> list[ModelFact]:
+        facts: list[ModelFact] = []
         while event is not None and len(facts) < limit:
             waiter = self._next(event, offering)
             if waiter is None:
@@ -184,21 +185,21 @@ class NaiveTicketing(Naive):
             for other in ahead(event, waiter):
                 pool = min(pool for pool, count in other.needs.items() if event.free(pool) < count)
                 alike = tuple(sorted(other.needs.items()))
-                skipped.setdefault(alike, (other.claim.id, pool, other.needs[pool], event.free(pool)))
-            registration, kind = waiter.claim, FactKind.REGISTRATION_PROMOTED
-            if waiter.place is None:
+                skipped.setdefault(alike, (other.registration.id, pool, other.needs[pool], event.free(pool)))
+            registration, kind = waiter.registration, FactKind.REGISTRATION_PROMOTED
+            if waiter.addon is None:
                 self._seat(event, registration)
             else:
                 kind = FactKind.ADDON_PROMOTED
-                self._give(event, registration, waiter.place, waiter.place.price)
-                self._follow(registration)
+                self._grant_addon(event, registration, waiter.addon, waiter.addon.price)
+                self._sync_deadline(registration)
                 registration.version += 1
-            facts.append(Said(kind, registration.id, tuple(skipped.values())[:SKIPPED_SHOWN]))
+            facts.append(ModelFact(kind, registration.id, tuple(skipped.values())[:SKIPPED_SHOWN]))
         return facts
 
     # -- holds and money -------------------------------------------------------------------------
 
-    def _hold_end(self, event: Happening, registration: Claim, more: int = 0) -> int | None:
+    def _hold_end(self, event: ModelEvent, registration: ModelRegistration, extra: int = 0) -> int | None:
         """Return the hold deadline if the price rises by `extra`, or None if no hold applies."""
         terms, holds = event.spec.payment, event.spec.holds
         if terms is None:
@@ -206,12 +207,12 @@ class NaiveTicketing(Naive):
         if (
             registration.method != "transfer"
             or terms.transfer is None
-            or total(registration) + more <= registration.paid
+            or total(registration) + extra <= registration.paid
         ):
             return None
         return min(self.now + terms.transfer.days * 86_400_000, event.ends_ms())
 
-    def _seat(self, event: Happening, registration: Claim) -> None:
+    def _seat(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.version += 1
         registration.status = Status.CONFIRMED
         registration.deadline = self._hold_end(event, registration)
@@ -219,68 +220,70 @@ class NaiveTicketing(Naive):
             registration.status = Status.HELD
             registration.holds += 1
 
-    def _give(self, event: Happening, registration: Claim, item: Place, extra: int) -> None:
+    def _grant_addon(
+        self, event: ModelEvent, registration: ModelRegistration, item: ModelItem, extra: int
+    ) -> None:
         """Grant an add-on at once, or hold it until `extra` is paid."""
         until = (
             self._hold_end(event, registration, extra)
             if event.spec.payment is not None and extra > 0
             else None
         )
-        item.addon, item.until = ("given" if until is None else "held"), until
+        item.addon, item.held_until_ms = ("given" if until is None else "held"), until
 
-    def _follow(self, registration: Claim) -> None:
+    def _sync_deadline(self, registration: ModelRegistration) -> None:
         """Set a confirmed registration's deadline to that of its earliest held add-on."""
         if registration.status is not Status.CONFIRMED:
             return
-        ends = [item.until for item in registration.going() if item.until is not None]
+        ends = [item.held_until_ms for item in registration.active_items() if item.held_until_ms is not None]
         deadline = min(ends, default=None)
         registration.holds += deadline is not None and deadline != registration.deadline
         registration.deadline = deadline
 
-    def _reprice(self, registration: Claim, kind: FactKind) -> list[Said]:
+    def _reprice(self, registration: ModelRegistration, kind: FactKind) -> list[ModelFact]:
         """Record a change of tickets or prices, and confirm whatever the payments now cover."""
-        facts = changed(registration, kind)
-        self._use_money(registration)
-        self._follow(registration)
+        facts = record_change(registration, kind)
+        self._apply_payments(registration)
+        self._sync_deadline(registration)
         if (
             registration.status is Status.HELD
             and registration.method is not None
-            and registration.paid >= first_owed(registration)
+            and registration.paid >= price_to_confirm(registration)
         ):
             registration.status = Status.CONFIRMED
-            self._use_money(registration)
-            self._follow(registration)
-            facts += changed(registration, FactKind.REGISTRATION_CONFIRMED)
+            self._apply_payments(registration)
+            self._sync_deadline(registration)
+            facts += record_change(registration, FactKind.REGISTRATION_CONFIRMED)
         return facts
 
-    def _use_money(self, registration: Claim, event: Happening | None = None) -> None:
+    def _apply_payments(self, registration: ModelRegistration, event: ModelEvent | None = None) -> None:
         """Confirm the held add-ons that are paid. If `event` is given, also restore expired ones that fit."""
         if registration.method is None or registration.status is not Status.CONFIRMED:
             return
-        remaining = registration.paid - first_owed(registration)
-        for item in registration.places:
+        remaining = registration.paid - price_to_confirm(registration)
+        for item in registration.items:
             if item.ticket is None or item.price > remaining:
                 continue
-            if not item.active or item.until is None:
+            if not item.active or item.held_until_ms is None:
                 if event is None or item.addon != "expired":
                     continue
-                needs = event.draws([item.category])
-                ticket = next(other for other in registration.places if other.number == item.ticket)
+                needs = event.pool_demand([item.category])
+                ticket = next(other for other in registration.items if other.number == item.ticket)
                 if not ticket.active or clashes(
                     event, ticket.category, addons_of(registration, ticket), item.category
                 ):
                     continue
-                if not event.has_room(needs) or behind(event, needs):
+                if not event.has_room(needs) or must_queue(event, needs):
                     continue
-            item.active, item.addon, item.until = True, "given", None
+            item.active, item.addon, item.held_until_ms = True, "given", None
             remaining -= item.price
 
     # -- registering -----------------------------------------------------------------------------
 
-    def _code_trouble(self, event: Happening, body: ask.Register, public: bool) -> set[Refusal]:
+    def _code_refusals(self, event: ModelEvent, body: ask.Register, public: bool) -> set[Refusal]:
         codes = codes_of(event)
         if not event.spec.codes_by_category or not codes:
-            return code_trouble(event, body) if public else set()
+            return code_refusals(event, body) if public else set()
         tickets = [{key} for key in body.categories]
         for addon in body.addons or ():
             if addon.seat in range(len(tickets)):
@@ -300,12 +303,12 @@ class NaiveTicketing(Naive):
         if not all(unlocks(code, key) for wanted in needing for key in wanted):
             reasons.add(Refusal.ACCESS_CODE_INVALID)
         counts = any(covers(code, key) for wanted in tickets for key in wanted)
-        remaining = 10**9 if code.uses is None else code.uses - used(event, body.access_code)
+        remaining = 10**9 if code.uses is None else code.uses - use_count(event, body.access_code)
         if counts and remaining < max(1, len(needing)):
             reasons.add(Refusal.ACCESS_CODE_USED_UP)
         return reasons
 
-    def _choice_trouble(self, event: Happening, body: ask.Register) -> set[Refusal]:
+    def _choice_refusals(self, event: ModelEvent, body: ask.Register) -> set[Refusal]:
         kinds = {kind.key: kind for kind in event.spec.categories}
         chosen: dict[int, list[str]] = {}
         bad = any(key in kinds and kinds[key].addon_to is not None for key in body.categories)
@@ -324,64 +327,68 @@ class NaiveTicketing(Naive):
         return reasons
 
     def _register(
-        self, event: Happening, envelope: Envelope, body: ask.Register, offset: int, new_id: str
-    ) -> Own:
+        self, event: ModelEvent, envelope: Envelope, body: ask.Register, offset: int, new_id: str
+    ) -> FactsOrRefusals:
         public, spec = envelope.actor is Actor.REGISTRANT, event.spec
-        reasons = self._closed(event, public) | self._code_trouble(event, body, public)
-        reasons |= form_trouble(spec, body.form_version) | self._choice_trouble(event, body)
+        reasons = self._closed(event, public) | self._code_refusals(event, body, public)
+        reasons |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
         for key in (*body.categories, *(addon.category for addon in body.addons or ())):
-            reasons |= category_trouble(spec, key, public, self.now)
+            reasons |= ticket_type_refusals(spec, key, public, self.now)
         if not 1 <= len(body.categories) <= spec.seats_per_registration:
             reasons.add(Refusal.PARTY_TOO_LARGE)
-        reasons |= person_trouble(event, body.person, len(body.categories))
+        reasons |= person_refusals(event, body.person, len(body.categories))
         if reasons:
             return reasons
-        needs = event.draws(list(body.categories))
+        needs = event.pool_demand(list(body.categories))
         prices = {kind.key: kind.price_minor for kind in spec.categories}
         number = self._next_number(event)
-        items = [Place(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
+        items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
         for item, guest in zip(items, body.guests or (), strict=False):
             if guest is not None:
                 item.person, item.key_id = guest.person, guest.box.key_id
-        registration = Claim(
+        registration = ModelRegistration(
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
         )
         registration.method = self._method(event, body)
-        if event.has_room(needs) and not behind(event, needs):
+        if event.has_room(needs) and not must_queue(event, needs):
             registration.status = Status.CONFIRMED
         elif spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return {Refusal.FULL}
-        elif len(event.line()) >= spec.waitlist.size:
+        elif len(event.waitlist()) >= spec.waitlist.size:
             return {Refusal.WAITLIST_FULL}
-        event.claims.append(registration)
+        event.registrations.append(registration)
         for index, addon in enumerate(body.addons or (), number + len(items)):
-            item = Place(
-                index, addon.category, prices[addon.category], ticket=number + addon.seat, asked=offset
+            item = ModelItem(
+                index,
+                addon.category,
+                prices[addon.category],
+                ticket=number + addon.seat,
+                requested_offset=offset,
             )
-            item.addon = self._standing(event, registration, addon.category, registration)
+            item.addon = self._addon_status(event, registration, addon.category, registration)
             item.active = item.addon != "full"
-            registration.places.append(item)
+            registration.items.append(item)
         if spec.codes_by_category:
             self._use_code(event, registration)
         if registration.status is Status.WAITLISTED:
             registration.version = 1
-            return [Said(FactKind.REGISTRATION_WAITLISTED, new_id)]
+            return [ModelFact(FactKind.REGISTRATION_WAITLISTED, new_id)]
         self._seat(event, registration)
         held = registration.status is Status.HELD
-        return [Said(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
+        return [ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
 
-    def _closed(self, event: Happening, public: bool) -> set[Refusal]:
-        reasons = over(event) | (out_of_window(event.spec, self.now) if public else set())
+    def _closed(self, event: ModelEvent, public: bool) -> set[Refusal]:
+        reasons = ended_refusals(event) | (window_refusals(event.spec, self.now) if public else set())
         if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
             reasons.add(Refusal.NOT_OPEN)
         return reasons
 
-    def _next_number(self, event: Happening) -> int:
+    def _next_number(self, event: ModelEvent) -> int:
         return 1 + max(
-            (item.number for registration in event.claims for item in registration.places), default=0
+            (item.number for registration in event.registrations for item in registration.items), default=0
         )
 
-    def _method(self, event: Happening, body: ask.Register) -> str | None:
+    def _method(self, event: ModelEvent, body: ask.Register) -> str | None:
         terms = event.spec.payment
         if terms is None or body.payment is not UNSET:
             return None if terms is None else str(body.payment)
@@ -389,21 +396,23 @@ class NaiveTicketing(Naive):
             return "transfer"
         return "at_door" if terms.at_door else None
 
-    def _standing(self, event: Happening, registration: Claim, key: str, excluded: Claim | None) -> str:
+    def _addon_status(
+        self, event: ModelEvent, registration: ModelRegistration, key: str, excluded: ModelRegistration | None
+    ) -> str:
         """Return "given", "waiting" or "full" for an add-on, ignoring `excluded` on the waitlist."""
-        needs, waitlist = event.draws([key]), event.spec.waitlist
-        if registration.status in SEATED and event.has_room(needs) and not behind(event, needs, excluded):
+        needs, waitlist = event.pool_demand([key]), event.spec.waitlist
+        if registration.status in SEATED and event.has_room(needs) and not must_queue(event, needs, excluded):
             return "given"
         if waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return "full"
         alike = [
             other
             for other in waiters(event)
-            if other.place and other.needs == needs and other.claim is not excluded
+            if other.addon and other.needs == needs and other.registration is not excluded
         ]
         return "waiting" if len(alike) < waitlist.size else "full"
 
-    def _use_code(self, event: Happening, registration: Claim) -> None:
+    def _use_code(self, event: ModelEvent, registration: ModelRegistration) -> None:
         """Count the code for each ticket that it is for, as often as it may be used."""
         name, registration.code = registration.code, None
         code = codes_of(event).get(name or "")
@@ -411,13 +420,13 @@ class NaiveTicketing(Naive):
             return
         closed = locked(event)
         parties = [
-            [ticket, *(item for item in registration.going() if item.ticket == ticket.number)]
+            [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
             for ticket in registration.tickets()
         ]
         parties = [party for party in parties if any(covers(code, item.category) for item in party)]
         first = [party for party in parties if any(item.category in closed for item in party)]
         parties = first + [party for party in parties if party not in first]
-        remaining = len(parties) if code.uses is None else code.uses - used(event, name)
+        remaining = len(parties) if code.uses is None else code.uses - use_count(event, name)
         for party in parties[:remaining]:
             party[0].code = name
             for item in party:
@@ -426,37 +435,39 @@ class NaiveTicketing(Naive):
 
     # -- what becomes of a registration ----------------------------------------------------------
 
-    def _touch(
-        self, event: Happening, envelope: Envelope, registration_id: str
-    ) -> tuple[Claim | None, set[Refusal]]:
+    def _find_for_change(
+        self, event: ModelEvent, envelope: Envelope, registration_id: str
+    ) -> tuple[ModelRegistration | None, set[Refusal]]:
         """Like `find_for_change`, but also accept the link of a single ticket."""
         if envelope.seat is None:
-            return touch(event, envelope, registration_id)
-        registration, reasons = touch(
+            return find_for_change(event, envelope, registration_id)
+        registration, reasons = find_for_change(
             event, replace(envelope, actor=Actor.ORGANIZER, holder=None), registration_id
         )
         if registration is not None:
-            holders = [item.holder for item in registration.going() if item.number == envelope.seat]
+            holders = [item.holder for item in registration.active_items() if item.number == envelope.seat]
             if holders != [envelope.holder]:
                 reasons.add(Refusal.LINK_REPLACED)
         return registration, reasons
 
-    def _place(self, registration: Claim, envelope: Envelope, number: int | None) -> Place | None:
+    def _find_item(
+        self, registration: ModelRegistration, envelope: Envelope, number: int | None
+    ) -> ModelItem | None:
         """The active seat with that number, if the sender's link is for it."""
-        for item in registration.going():
+        for item in registration.active_items():
             if item.number == number and envelope.seat in (None, number, item.ticket):
                 return item
         return None
 
-    def _code(self, event: Happening, ticket: Place) -> AccessCode | None:
+    def _code(self, event: ModelEvent, ticket: ModelItem) -> AccessCode | None:
         code = codes_of(event).get(ticket.code or "")
         return code if code is not None and (code.valid is None or code.valid.contains(self.now)) else None
 
-    def _offer_trouble(
-        self, event: Happening, envelope: Envelope, key: str, code: AccessCode | None
+    def _offer_refusals(
+        self, event: ModelEvent, envelope: Envelope, key: str, code: AccessCode | None
     ) -> set[Refusal]:
         public = envelope.actor is Actor.REGISTRANT
-        reasons = category_trouble(event.spec, key, public, self.now)
+        reasons = ticket_type_refusals(event.spec, key, public, self.now)
         if not reasons and public and not self.sells_after_the_end and self.now >= event.ends_ms():
             return {Refusal.CATEGORY_NOT_ON_SALE}
         is_locked = event.spec.codes_by_category and any(
@@ -466,16 +477,16 @@ class NaiveTicketing(Naive):
             return {Refusal.CATEGORY_NOT_ON_SALE}
         return reasons
 
-    def _price(self, event: Happening, key: str, code: AccessCode | None) -> int:
+    def _price(self, event: ModelEvent, key: str, code: AccessCode | None) -> int:
         price = next(kind.price_minor for kind in event.spec.categories if kind.key == key)
         if code is None or code.discount is None or not covers(code, key):
             return price
         return code.discount.applied(price)
 
     def _choose(
-        self, event: Happening, envelope: Envelope, body: ask.ChooseAddOn, offset: int, _: str
-    ) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+        self, event: ModelEvent, envelope: Envelope, body: ask.ChooseAddOn, offset: int, _: str
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if envelope.actor is Actor.REGISTRANT:
             reasons |= self._closed(event, public=True)
         if registration is None or reasons:
@@ -488,101 +499,110 @@ class NaiveTicketing(Naive):
         if ticket is None:
             return reasons | {Refusal.UNKNOWN_SEAT}
         code = self._code(event, ticket)
-        reasons |= self._offer_trouble(event, envelope, body.category, code)
+        reasons |= self._offer_refusals(event, envelope, body.category, code)
         if clashes(event, ticket.category, addons_of(registration, ticket), body.category):
             reasons.add(Refusal.ADDON_NOT_ALLOWED)
         if reasons:
             return reasons
-        status = self._standing(event, registration, body.category, None)
+        status = self._addon_status(event, registration, body.category, None)
         if status == "full":
             return {Refusal.FULL}
         numbers = [
             item.number
-            for item in registration.places
+            for item in registration.items
             if item.ticket == ticket.number and item.category == body.category
         ]
         number = min(numbers, default=self._next_number(event))
         price = self._price(event, body.category, code)
-        item = Place(number, body.category, price, ticket=ticket.number, asked=offset, addon=status)
+        item = ModelItem(
+            number, body.category, price, ticket=ticket.number, requested_offset=offset, addon=status
+        )
         if status == "given":
-            self._give(event, registration, item, price)
-        registration.places = [*(other for other in registration.places if other.number != number), item]
-        self._follow(registration)
-        return changed(registration, FactKind.ADDON_CHOSEN)
+            self._grant_addon(event, registration, item, price)
+        registration.items = [*(other for other in registration.items if other.number != number), item]
+        self._sync_deadline(registration)
+        return record_change(registration, FactKind.ADDON_CHOSEN)
 
-    def _cancel(self, event: Happening, envelope: Envelope, body: ask.Cancel, *_: Any) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+    def _cancel(self, event: ModelEvent, envelope: Envelope, body: ask.Cancel, *_: Any) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status is Status.CANCELLED and body.seat is None:
             return []
-        affected = registration.going() if body.seat is None and envelope.seat is None else []
-        item = self._place(registration, envelope, body.seat)
+        affected = registration.active_items() if body.seat is None and envelope.seat is None else []
+        item = self._find_item(registration, envelope, body.seat)
         if item is not None:
-            affected = [item, *(other for other in registration.going() if other.ticket == item.number)]
+            affected = [
+                item,
+                *(other for other in registration.active_items() if other.ticket == item.number),
+            ]
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         if not affected:
             reasons.add(Refusal.UNKNOWN_SEAT)
         if envelope.actor is Actor.REGISTRANT:
             confirmed = [
-                other for other in affected if other in registration.placed() and other.until is None
+                other
+                for other in affected
+                if other in registration.capacity_items() and other.held_until_ms is None
             ]
             if registration.status is Status.CONFIRMED and confirmed and not event.spec.returning:
                 reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
-            if any(other.in_ms is not None for other in affected):
+            if any(other.checked_in_ms is not None for other in affected):
                 reasons.add(Refusal.SEAT_CHECKED_IN)
         if reasons:
             return reasons
         if all(ticket in affected for ticket in registration.tickets()):
             registration.status, registration.deadline = Status.CANCELLED, None
-            return changed(registration, FactKind.REGISTRATION_CANCELLED)
+            return record_change(registration, FactKind.REGISTRATION_CANCELLED)
         for other in affected:
             other.active = False
         return self._reprice(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
-    def _move(self, event: Happening, envelope: Envelope, body: ask.Move, offset: int, _: str) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+    def _move(
+        self, event: ModelEvent, envelope: Envelope, body: ask.Move, offset: int, _: str
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         public, key = envelope.actor is Actor.REGISTRANT, body.category
-        item = next((item for item in registration.going() if item.number == body.seat), None)
+        item = next((item for item in registration.active_items() if item.number == body.seat), None)
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         if envelope.seat is not None:
             reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
         if item is None:
             return reasons | {Refusal.UNKNOWN_SEAT}
-        if public and item.in_ms is not None:
+        if public and item.checked_in_ms is not None:
             reasons.add(Refusal.SEAT_CHECKED_IN)
         number = item.number if item.ticket is None else item.ticket
-        ticket = next(other for other in registration.places if other.number == number)
+        ticket = next(other for other in registration.items if other.number == number)
         code = self._code(event, ticket)
-        reasons |= self._offer_trouble(event, envelope, key, code)
+        reasons |= self._offer_refusals(event, envelope, key, code)
         if reasons or item.category == key:
             return reasons or []
         if self._cannot_move(event, registration, ticket, item, key):
             return {Refusal.ADDON_NOT_ALLOWED}
         price = self._price(event, key, code)
         extra = price - item.price
-        if registration.status in SEATED and item in registration.placed():
+        if registration.status in SEATED and item in registration.capacity_items():
             is_upgrade = (
                 public and item.ticket is None and registration.status is Status.CONFIRMED and extra > 0
             )
             if is_upgrade and event.spec.payment and self._hold_end(event, registration, extra) is not None:
                 return {Refusal.PAYMENT_REFUSED}
-            needs = Counter(dict.fromkeys(event.draws([key]) - event.draws([item.category]), 1))
-            if not event.has_room(needs) or behind(event, needs):
+            needs = Counter(dict.fromkeys(event.pool_demand([key]) - event.pool_demand([item.category]), 1))
+            if not event.has_room(needs) or must_queue(event, needs):
                 return {Refusal.FULL}
-            if item.ticket is not None and item.until is None:
-                self._give(event, registration, item, extra)
+            if item.ticket is not None and item.held_until_ms is None:
+                self._grant_addon(event, registration, item, extra)
         elif item.ticket is not None:
-            item.asked = offset
+            item.requested_offset = offset
         item.category, item.price = key, price
         return self._reprice(registration, FactKind.REGISTRATION_MOVED)
 
     def _cannot_move(
-        self, event: Happening, registration: Claim, ticket: Place, item: Place, key: str
+        self, event: ModelEvent, registration: ModelRegistration, ticket: ModelItem, item: ModelItem, key: str
     ) -> bool:
         addons = addons_of(registration, ticket)
         if item is not ticket:
@@ -591,13 +611,13 @@ class NaiveTicketing(Naive):
         return kinds[key].addon_to is not None or any(clashes(event, key, [], addon) for addon in addons)
 
     def _transfer(
-        self, event: Happening, envelope: Envelope, body: ask.Transfer, offset: int, new_id: str
-    ) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+        self, event: ModelEvent, envelope: Envelope, body: ask.Transfer, offset: int, new_id: str
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         affected = registration.tickets() if body.seat is None and envelope.seat is None else []
-        item = self._place(registration, envelope, body.seat)
+        item = self._find_item(registration, envelope, body.seat)
         if item is not None and item.ticket is None:
             affected = [item]
         splits = (
@@ -611,18 +631,20 @@ class NaiveTicketing(Naive):
             reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
         if not affected:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        if any(other.in_ms is not None for other in affected):
+        if any(other.checked_in_ms is not None for other in affected):
             reasons.add(Refusal.SEAT_CHECKED_IN)
         if body.person != registration.person and (splits or body.seat is None):
-            reasons |= person_trouble(event, body.person, len(affected))
+            reasons |= person_refusals(event, body.person, len(affected))
         if reasons:
             return reasons
         if splits:
-            return self._part(
+            return self._split_off(
                 event,
                 registration,
                 affected[0],
-                Claim(new_id, offset, registration.status, body.person, [], None, body.box.key_id),
+                ModelRegistration(
+                    new_id, offset, registration.status, body.person, [], None, body.box.key_id
+                ),
             )
         for other in affected:
             if body.seat is not None:
@@ -633,53 +655,66 @@ class NaiveTicketing(Naive):
         if body.seat is None:
             registration.person, registration.key_id = body.person, body.box.key_id
             registration.holder += 1
-        return changed(registration, FactKind.REGISTRATION_TRANSFERRED)
+        return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
-    def _part(self, event: Happening, registration: Claim, ticket: Place, received: Claim) -> Own:
+    def _split_off(
+        self,
+        event: ModelEvent,
+        registration: ModelRegistration,
+        ticket: ModelItem,
+        received: ModelRegistration,
+    ) -> FactsOrRefusals:
         """Move a ticket, its add-ons and their payments to a new registration."""
-        affected = [ticket, *(item for item in registration.going() if item.ticket == ticket.number)]
+        affected = [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
         number = self._next_number(event)
         for index, item in enumerate(affected, number):
             parent = None if item is ticket else number
-            received.places.append(
+            received.items.append(
                 replace(item, number=index, holder=1, key_id=None, person=None, ticket=parent)
             )
-            item.active, item.gone = False, True
+            item.active, item.transferred = False, True
         received.method = registration.method
         received.paid = max(0, min(total(received), registration.paid - total(registration)))
         registration.paid -= received.paid
-        self._follow(registration)
-        self._follow(received)
+        self._sync_deadline(registration)
+        self._sync_deadline(received)
         if not registration.tickets():
             registration.status = Status.CANCELLED
-        event.claims.append(received)
+        event.registrations.append(received)
         return [
-            *changed(registration, FactKind.REGISTRATION_TRANSFERRED),
-            *changed(received, FactKind.REGISTRATION_RECEIVED),
+            *record_change(registration, FactKind.REGISTRATION_TRANSFERRED),
+            *record_change(received, FactKind.REGISTRATION_RECEIVED),
         ]
 
-    def _answers(self, event: Happening, envelope: Envelope, body: ask.ChangeAnswers, *rest: Any) -> Own:
+    def _answers(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ChangeAnswers, *rest: Any
+    ) -> FactsOrRefusals:
         if envelope.seat is None:
             return super()._answers(event, envelope, body, *rest)
-        registration, reasons = self._touch(event, envelope, body.registration)
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
-        reasons |= form_trouble(event.spec, body.form_version)
+        reasons |= form_refusals(event.spec, body.form_version)
         if reasons:
             return reasons
-        for item in registration.places:
+        for item in registration.items:
             if item.number == envelope.seat:
                 item.key_id = body.box.key_id
-        return changed(registration, FactKind.REGISTRATION_CHANGED)
+        return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
-    def _check_in(self, event: Happening, envelope: Envelope, body: ask.CheckIn, *rest: Any) -> Own:
+    def _check_in(
+        self, event: ModelEvent, envelope: Envelope, body: ask.CheckIn, *rest: Any
+    ) -> FactsOrRefusals:
         items = [
-            item for registration in event.claims for item in registration.places if item.number == body.seat
+            item
+            for registration in event.registrations
+            for item in registration.items
+            if item.number == body.seat
         ]
         if items and event.status is not EventStatus.CANCELLED:
-            if items[0].gone:
+            if items[0].transferred:
                 return {Refusal.TICKET_REPLACED}
             if items[0].ticket is not None:
                 return {Refusal.UNKNOWN_SEAT}
@@ -687,8 +722,10 @@ class NaiveTicketing(Naive):
 
     # -- holds and payments ----------------------------------------------------------------------
 
-    def _confirm(self, event: Happening, envelope: Envelope, body: ask.ConfirmHold, *_: Any) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+    def _confirm(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ConfirmHold, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.deadline is None:
@@ -704,40 +741,44 @@ class NaiveTicketing(Naive):
         if envelope.seat is not None:
             return {Refusal.ORGANIZER_MUST_CHANGE}
         registration.status = Status.CONFIRMED
-        for item in registration.going():
-            if item.until is not None:
-                item.addon, item.until = "given", None
-        self._follow(registration)
+        for item in registration.active_items():
+            if item.held_until_ms is not None:
+                item.addon, item.held_until_ms = "given", None
+        self._sync_deadline(registration)
         registration.ref = body.external_ref or registration.ref
-        return changed(registration, FactKind.REGISTRATION_CONFIRMED)
+        return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
-    def _release(self, event: Happening, envelope: Envelope, body: ask.ReleaseHold, *rest: Any) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+    def _release(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ReleaseHold, *rest: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if envelope.seat is None or registration is None or reasons:
             return reasons or super()._release(event, envelope, body, *rest)
         return {Refusal.ORGANIZER_MUST_CHANGE if registration.status is Status.HELD else Refusal.NOT_HELD}
 
-    def _end_anew(self, registration: Claim, end: Callable[[int], int]) -> list[Said]:
+    def _move_deadlines(self, registration: ModelRegistration, end: Callable[[int], int]) -> list[ModelFact]:
         """Apply `end` to every hold deadline of the registration."""
-        for item in registration.going():
-            if item.until is not None:
-                item.until = end(item.until)
+        for item in registration.active_items():
+            if item.held_until_ms is not None:
+                item.held_until_ms = end(item.held_until_ms)
         if registration.status is Status.HELD and registration.deadline is not None:
             registration.deadline = end(registration.deadline)
             registration.holds += 1
-        self._follow(registration)
-        return changed(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
+        self._sync_deadline(registration)
+        return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
-    def _extend(self, event: Happening, envelope: Envelope, body: ask.ExtendHold, *_: Any) -> Own:
-        registration, reasons = self._touch(event, envelope, body.registration)
+    def _extend(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ExtendHold, *_: Any
+    ) -> FactsOrRefusals:
+        registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
         if registration.deadline is None:
             return {Refusal.NOT_HELD}
         until = self.now + body.ttl_s * 1000
-        return self._end_anew(registration, lambda end: min(max(end, until), event.ends_ms()))
+        return self._move_deadlines(registration, lambda end: min(max(end, until), event.ends_ms()))
 
-    def _correct(self, event: Happening, _: Envelope, body: ask.CorrectHold, *__: Any) -> Own:
+    def _correct(self, event: ModelEvent, _: Envelope, body: ask.CorrectHold, *__: Any) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None or registration.deadline is None or registration.holds != body.hold_number:
             return []
@@ -748,20 +789,22 @@ class NaiveTicketing(Naive):
         def corrected(end: int) -> int:
             length = end - began
             if end == event.ends_ms():
-                length = max(length, self._usual(event, registration))
+                length = max(length, self._default_hold_ms(event, registration))
             earlier = min(began - body.ahead_ms, self.now) + length
             return min(max(earlier, self.now), event.ends_ms())
 
-        return self._end_anew(registration, corrected)
+        return self._move_deadlines(registration, corrected)
 
-    def _usual(self, event: Happening, registration: Claim) -> int:
+    def _default_hold_ms(self, event: ModelEvent, registration: ModelRegistration) -> int:
         terms, holds = event.spec.payment, event.spec.holds
         if terms is None:
             return 0 if holds is None else holds.ttl_s * 1000
         owes = registration.method == "transfer" and total(registration) > registration.paid
         return terms.transfer.days * 86_400_000 if owes and terms.transfer is not None else 0
 
-    def _expire(self, event: Happening, envelope: Envelope, body: ask.ExpireHold, *rest: Any) -> Own:
+    def _expire(
+        self, event: ModelEvent, envelope: Envelope, body: ask.ExpireHold, *rest: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
             registration is None
@@ -773,17 +816,19 @@ class NaiveTicketing(Naive):
             return []
         due = [
             item
-            for item in registration.going()
-            if item.until is not None and min(item.until, event.ends_ms()) <= self.now
+            for item in registration.active_items()
+            if item.held_until_ms is not None and min(item.held_until_ms, event.ends_ms()) <= self.now
         ]
         if not due:
             return {Refusal.HOLD_NOT_DUE}
         for item in due:
-            item.active, item.addon, item.until = False, "expired", None
-        self._follow(registration)
-        return changed(registration, FactKind.ADDON_EXPIRED)
+            item.active, item.addon, item.held_until_ms = False, "expired", None
+        self._sync_deadline(registration)
+        return record_change(registration, FactKind.ADDON_EXPIRED)
 
-    def _pay(self, event: Happening, envelope: Envelope, body: ask.RecordPayment, *_: Any) -> Own:
+    def _pay(
+        self, event: ModelEvent, envelope: Envelope, body: ask.RecordPayment, *_: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None:
             return {Refusal.UNKNOWN_REGISTRATION}
@@ -795,25 +840,27 @@ class NaiveTicketing(Naive):
         registration.method = registration.method or "transfer"
         registration.ref = body.reference or registration.ref
         kind = FactKind.REGISTRATION_PAYMENT_RECORDED
-        if registration.status is Status.HELD and registration.paid >= first_owed(registration):
+        if registration.status is Status.HELD and registration.paid >= price_to_confirm(registration):
             kind, registration.status = FactKind.REGISTRATION_CONFIRMED, Status.CONFIRMED
         elif (
             registration.status is Status.EXPIRED
             and body.amount_minor > 0
-            and self._returns(event, registration, body)
+            and self._can_reinstate(event, registration, body)
         ):
             kind, registration.status = FactKind.REGISTRATION_CONFIRMED, Status.CONFIRMED
-            for item in registration.going():
+            for item in registration.active_items():
                 if item.ticket is not None:
-                    item.active, item.addon, item.until = False, "expired", None
-        self._use_money(registration, event if body.amount_minor > 0 else None)
-        self._follow(registration)
-        return changed(registration, kind)
+                    item.active, item.addon, item.held_until_ms = False, "expired", None
+        self._apply_payments(registration, event if body.amount_minor > 0 else None)
+        self._sync_deadline(registration)
+        return record_change(registration, kind)
 
-    def _returns(self, event: Happening, registration: Claim, body: ask.RecordPayment) -> bool:
+    def _can_reinstate(
+        self, event: ModelEvent, registration: ModelRegistration, body: ask.RecordPayment
+    ) -> bool:
         """Whether money that came too late still buys the tickets."""
         tickets = registration.tickets()
-        needs = event.draws([item.category for item in tickets])
+        needs = event.pool_demand([item.category for item in tickets])
         uses = Counter(item.code for item in tickets)
         codes = codes_of(event)
         return (
@@ -821,12 +868,12 @@ class NaiveTicketing(Naive):
             and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
             and self.now < event.ends_ms()
             and registration.paid >= sum(item.price for item in tickets)
-            and not person_trouble(event, registration.person, len(tickets))
+            and not person_refusals(event, registration.person, len(tickets))
             and all(
-                used(event, name) + count <= (codes[name].uses or 10**9)
+                use_count(event, name) + count <= (codes[name].uses or 10**9)
                 for name, count in (uses + Counter([registration.code])).items()
                 if name in codes
             )
             and event.has_room(needs)
-            and not behind(event, needs)
+            and not must_queue(event, needs)
         )

@@ -5,15 +5,15 @@ from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import MoneySource
 
-TRY, NEXT_TRY = "pay_" + "1" * 32, "pay_" + "2" * 32
+FIRST_PAYMENT, SECOND_PAYMENT = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
-def opened(partition, registration, payment=TRY):
+def open_payment(partition, registration, payment=FIRST_PAYMENT):
     """Start an online payment as the registration's contact."""
     return by_contact(partition, registration, ask.OpenPayment(registration.id, payment))
 
 
-def paid(partition, registration, amount_minor, payment=TRY):
+def record_provider_payment(partition, registration, amount_minor, payment=FIRST_PAYMENT):
     """Record a payment that the provider has reported."""
     body = ask.RecordPayment(
         registration.id,

@@ -179,13 +179,13 @@ class Partition:
         """Let time pass."""
         self.now_ms += round(seconds * SECOND_MS)
 
-    def of(self, event: str) -> EventState:
+    def state_of(self, event: str) -> EventState:
         stored = self.state.events[event]
         assert stored is not None
         return stored
 
     def event(self, event: str) -> Event:
-        return self.of(event).event
+        return self.state_of(event).event
 
     def registration(self, registration: str) -> Registration:
         for event in self.state.events.values():
@@ -197,7 +197,9 @@ class Partition:
     def statuses(self, event: str) -> list[str]:
         """The statuses of an event's registrations in arrival order."""
         stored = [
-            registration for registration in self.of(event).registrations.values() if registration is not None
+            registration
+            for registration in self.state_of(event).registrations.values()
+            if registration is not None
         ]
         return [
             str(registration.status)

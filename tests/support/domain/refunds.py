@@ -1,6 +1,6 @@
 """A paid conference with refund terms, for tests of the rules."""
 
-from tests.support.domain.conference import conference, of_decision
+from tests.support.domain.conference import conference, registration_after
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
@@ -18,18 +18,18 @@ def paid_conference(partition, **changes):
     return partition.create(conference(**{"payment": terms, "refund_steps": STEPS} | changes))
 
 
-def bought(partition, event, *categories, **options):
+def buy_online(partition, event, *categories, **options):
     """Register, pay in full online, and return the registration."""
-    held = of_decision(partition.register(event, *(categories or ("std",)), **options))
-    return recorded(partition, held, held.total_minor())
+    held = registration_after(partition.register(event, *(categories or ("std",)), **options))
+    return record_online_payment(partition, held, held.total_minor())
 
 
-def recorded(partition, registration, amount_minor, payment=PAY, **options):
+def record_online_payment(partition, registration, amount_minor, payment=PAY, **options):
     """Record a provider payment, or a refund if negative, and return the registration."""
     body = ask.RecordPayment(
         registration.id, registration.person, amount_minor, payment, MoneySource.PROVIDER, **options
     )
-    return of_decision(partition.ask(body, registration.event, actor=Actor.SYSTEM))
+    return registration_after(partition.ask(body, registration.event, actor=Actor.SYSTEM))
 
 
 def days_before(partition, event, days):
@@ -42,7 +42,7 @@ def statement(partition, registration):
     return statement_of(partition.event(registration.event), partition.registration(registration.id))
 
 
-def automatic(partition, registration):
+def automatic_refunds(partition, registration):
     """Return the amounts that are refunded automatically to the payments `PAY` and `LATER`."""
     lines = {line.payment.id: line.automatic_minor for line in statement(partition, registration).payments}
     return [lines.get(payment, 0) for payment in (PAY, LATER)]

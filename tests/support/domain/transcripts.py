@@ -28,25 +28,25 @@ from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
 
-RULE = "----"
+SEPARATOR = "----"
 SWITCHES = {"one_per_email", "promote_after_close"}
 
 
-def played(path: Path) -> str:
+def run_transcript(path: Path) -> str:
     """Run a transcript's commands and return it with the actual outcomes."""
-    stage = Stage()
+    stage = TranscriptRunner()
     written: list[str] = []
     for paragraph in path.read_text(encoding="utf-8").strip().split("\n\n"):
-        command, separator, _ = paragraph.partition(f"\n{RULE}")
+        command, separator, _ = paragraph.partition(f"\n{SEPARATOR}")
         if not separator:
             written.append(command)
             continue
         *prose, line = command.splitlines()
-        written.append("\n".join([*prose, line, RULE, *stage.play(line)]))
+        written.append("\n".join([*prose, line, SEPARATOR, *stage.play(line)]))
     return "\n\n".join(written) + "\n"
 
 
-class Stage:
+class TranscriptRunner:
     """An interpreter for one event, which refers to registrations by name instead of id."""
 
     def __init__(self) -> None:
@@ -64,8 +64,8 @@ class Stage:
             self.partition.later(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
             return [f"it is {self._clock(self.partition.now_ms)}"]
         if verb == "event":
-            self.event = self.partition.create(_changed(event_spec(pools=(), categories=()), settings))
-            return self._numbers()
+            self.event = self.partition.create(_apply_settings(event_spec(pools=(), categories=()), settings))
+            return self._describe_pools()
         if verb == "again":
             envelope, _ = self.partition.log[-1]
             judgement = self.partition.judge(replace(envelope, fingerprint=settings.get("body", "f")))
@@ -73,7 +73,7 @@ class Stage:
             judgement = self._register(arguments[0], arguments[1:], settings)
         else:
             judgement = self._ask(verb, arguments, settings)
-        return [*self._told(judgement), *self._numbers()]
+        return [*self._describe_decision(judgement), *self._describe_pools()]
 
     def _register(self, person: str, categories: list[str], settings: dict[str, str]) -> Judgement:
         judgement = self.partition.register(
@@ -123,7 +123,7 @@ class Stage:
             return lifecycle[verb]
         event = self.partition.event(self.event)
         if verb == "set":
-            return ask.ChangeEvent(_changed(event.spec, settings), event.version)
+            return ask.ChangeEvent(_apply_settings(event.spec, settings), event.version)
         if verb == "erase":
             return ask.ErasePerson(name)
         assert registration is not None, f"nobody is called {name!r}"
@@ -144,11 +144,11 @@ class Stage:
         }
         return bodies[verb]
 
-    def _told(self, judgement: Judgement) -> list[str]:
+    def _describe_decision(self, judgement: Judgement) -> list[str]:
         decision = judgement.decision
-        lines = [self._fact(fact) for fact in judgement.facts]
+        lines = [self._describe_fact(fact) for fact in judgement.facts]
         if decision.refusal is not None:
-            lines.append(f"refused, {decision.refusal}: {self._named(decision.detail)}")
+            lines.append(f"refused, {decision.refusal}: {self._replace_ids(decision.detail)}")
         elif decision.outcome is not Outcome.ACCEPTED:
             lines.append(f"{decision.outcome} of #{decision.original}")
         elif not decision.own_seq:
@@ -157,12 +157,12 @@ class Stage:
             lines.append("more promotions are due")
         return [f"#{decision.offset} {line}" for line in lines]
 
-    def _fact(self, fact: Fact) -> str:
+    def _describe_fact(self, fact: Fact) -> str:
         line = str(fact.kind)
         if fact.registration is not None and fact.registration.seats:
             if fact.registration.id not in self.registrations.values():
                 self.registrations[fact.registration.person] = fact.registration.id
-            line += f" {self._of(fact.registration)}"
+            line += f" {self._describe_registration(fact.registration)}"
         if fact.event_after is not None:
             line += f" {fact.event_after.status}, version {fact.event_after.version}"
         if fact.kind is FactKind.EVENT_REMINDED and fact.event_after is not None:
@@ -181,16 +181,16 @@ class Stage:
             line += f" where {entry.free} are free"
         return line
 
-    def _of(self, registration: Registration) -> str:
+    def _describe_registration(self, registration: Registration) -> str:
         seats = []
-        for seat in registration.seats:
-            price = f"{seat.price_minor / 100:.2f} {seat.currency}"
-            label = f"{seat.number} {seat.category} {price}"
-            if seat.holder > 1:
-                label += f" (holder {seat.holder})"
-            if seat.checked_in_ms is not None:
-                label += f" (in since {self._clock(seat.checked_in_ms)})"
-            seats.append(label if seat.active else f"{seat.number} given back")
+        for ticket in registration.seats:
+            price = f"{ticket.price_minor / 100:.2f} {ticket.currency}"
+            label = f"{ticket.number} {ticket.category} {price}"
+            if ticket.holder > 1:
+                label += f" (holder {ticket.holder})"
+            if ticket.checked_in_ms is not None:
+                label += f" (in since {self._clock(ticket.checked_in_ms)})"
+            seats.append(label if ticket.active else f"{ticket.number} given back")
         line = f"{self._name(registration.id)}: {registration.status}"
         if registration.hold_deadline_ms is not None:
             line += f" until {self._clock(registration.hold_deadline_ms)} (hold {registration.hold_number})"
@@ -198,8 +198,8 @@ class Stage:
             line += f" by {registration.external_ref}"
         return f"{line}, {', '.join(seats)}"
 
-    def _numbers(self) -> list[str]:
-        state = self.partition.of(self.event)
+    def _describe_pools(self) -> list[str]:
+        state = self.partition.state_of(self.event)
         pools = [f"{key} {pool.taken}/{pool.capacity}" for key, pool in state.pools.items()]
         line = sorted(entry for _, entries in state.waiting.lines() for entry in entries)
         waiting = ", ".join(self._name(registration) for _, registration in line)
@@ -209,7 +209,7 @@ class Stage:
         names = [name for name, known in self.registrations.items() if known == registration]
         return names[-1] if names else registration
 
-    def _named(self, text: str) -> str:
+    def _replace_ids(self, text: str) -> str:
         for name, registration in self.registrations.items():
             text = text.replace(registration, name)
         return text
@@ -218,11 +218,11 @@ class Stage:
         return f"{(ms - NOW_MS) / 1000:.10g}s"
 
 
-def _changed(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
+def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
     """The specification with these settings; a plain number is a pool's capacity, `a:b:price` a category."""
     changes: dict[str, Any] = {}
     pools = {pool.key: pool for pool in spec.pools}
-    categories = {item.key: item for item in spec.categories}
+    ticket_types = {item.key: item for item in spec.categories}
     for key, value in settings.items():
         if key == "waitlist":
             mode, _, size = value.partition(":")
@@ -246,7 +246,7 @@ def _changed(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
         else:
             drawn, _, price = value.partition(":")
             minor = round(float(price or 0) * 100)
-            categories[key] = category(key, *drawn.split("+"), price_minor=minor)
-    if not categories:
-        categories["std"] = category("std", *list(pools)[:1])
-    return replace(spec, pools=tuple(pools.values()), categories=tuple(categories.values()), **changes)
+            ticket_types[key] = category(key, *drawn.split("+"), price_minor=minor)
+    if not ticket_types:
+        ticket_types["std"] = category("std", *list(pools)[:1])
+    return replace(spec, pools=tuple(pools.values()), categories=tuple(ticket_types.values()), **changes)

@@ -12,17 +12,17 @@ import httpx
 import pytest
 
 from tests.payment_doubles import stripe
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 from veltrix.ports.payment_provider import RefundState
 
-PAYS, REFUNDS, LOOKS = ("POST", "sessions"), ("POST", "refunds"), ("GET", "sessions")
-PRICE_MINOR, BACK_MINOR = 2_500, 1_000
+CREATE_SESSION, CREATE_REFUND, GET_SESSION = ("POST", "sessions"), ("POST", "refunds"), ("GET", "sessions")
+PRICE_MINOR, REFUND_MINOR = 2_500, 1_000
 
 
 class Buyer:
     """A client that buys a ticket and gets a partial refund, restarting the platform whenever it dies."""
 
-    def __init__(self, platform: Platform, double: stripe.StripeDouble, key: str) -> None:
+    def __init__(self, platform: ServerProcess, double: stripe.StripeDouble, key: str) -> None:
         self.platform = platform
         self.double = double
         self.headers = {"authorization": f"Bearer {key}"}
@@ -51,7 +51,7 @@ class Buyer:
         await self.platform.stop()
         await self.platform.start()
 
-    async def ask(self, method, path, body=None, number=0):
+    async def request(self, method, path, body=None, number=0):
         """Retry a request until its status is below 500, restarting the platform if it died."""
         headers = self.headers | ({"idempotency-key": key_of(number)} if number else {})
         while True:
@@ -67,13 +67,13 @@ class Buyer:
 
     async def buy(self, event, number):
         """Order, pay, and get a partial refund. Return the payment."""
-        created = await self.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
+        created = await self.request("POST", f"/v1/events/{event}/registrations", person(number), number)
         path = f"/v1/registrations/{created['registration']['id']}"
         payment = await self.until(f"{path}/online-payments", lambda result: result["url"], {}, method="POST")
         assert self.double.pay(payment["url"].rpartition("/")[2])
         await self.until(path, lambda result: result["registration"]["status"] == "confirmed")
-        body = {"payment": payment["id"], "amount_minor": BACK_MINOR}
-        await self.ask("POST", f"{path}/refunds", body, 1_000 + number)
+        body = {"payment": payment["id"], "amount_minor": REFUND_MINOR}
+        await self.request("POST", f"{path}/refunds", body, 1_000 + number)
         await self.until(path, lambda result: result["registration"]["payment"]["paid_minor"] == 1_500)
 
         def is_refunded(result):
@@ -88,7 +88,7 @@ class Buyer:
         result = None
         try:
             async with asyncio.timeout(120):
-                while not condition(result := await self.ask(method, path, body)):
+                while not condition(result := await self.request(method, path, body)):
                     await self.notify()
         except TimeoutError:
             pytest.fail(f"after {self.deaths} deaths {path} is still {result}")

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import httpx
 
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 
 
 class Course(NamedTuple):
@@ -19,54 +19,56 @@ class Course(NamedTuple):
     card: str
 
 
-async def a_course(platform: Platform, key: str) -> Course:
+async def create_course(platform: ServerProcess, key: str) -> Course:
     """Create three dates. One person books two of them, and another books one with a pass."""
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
     event = await platform.open_event(key, slug="pottery", payment={"at_door": True}, **times)
     async with platform.organizer(key) as client, platform.public() as http:
         rule = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3", "changeable_until": 24}
-        series = _good(await client.post("/v1/series", json=rule))["id"]
-        while _good(await client.get(f"/v1/series/{series}"))["unmade"]:  # noqa: ASYNC110 - another process
+        series = _checked_json(await client.post("/v1/series", json=rule))["id"]
+        while _checked_json(await client.get(f"/v1/series/{series}"))["unmade"]:  # noqa: ASYNC110 - another process
             await asyncio.sleep(0.1)
-        dates = _good(await client.get(f"/v1/series/{series}/dates"))["items"]
+        dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]
         booked = [{"event": date["event"], "seats": [{"category": "std"}]} for date in dates[:2]]
         body = {"contact": person(1)["contact"], "dates": booked}
-        booking = _good(await http.post("/v1/bookings", json=body, headers={"idempotency-key": key_of(900)}))
+        booking = _checked_json(
+            await http.post("/v1/bookings", json=body, headers={"idempotency-key": key_of(900)})
+        )
         offer = {"visits": 2, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
-        sale = _good(await client.post(f"/v1/series/{series}/cards", json=offer))
+        sale = _checked_json(await client.post(f"/v1/series/{series}/cards", json=offer))
         order = person(2) | {
             "seats": [{"category": sale["offers"][0]["category"]}],
             "answers": {"begin": True},
         }
         path = f"/v1/events/{sale['event']}/registrations"
-        card = _good(await http.post(path, json=order, headers={"idempotency-key": key_of(901)}))
+        card = _checked_json(await http.post(path, json=order, headers={"idempotency-key": key_of(901)}))
         paid = f"/v1/registrations/{card['registration']['id']}/payments"
-        _good(await client.post(paid, json={"amount_minor": 3000}))
+        _checked_json(await client.post(paid, json={"amount_minor": 3000}))
         await _visit(http, card["link"], dates[0]["event"], 902)
-        series_now = _good(await client.get(f"/v1/series/{series}"))
-        dates = _good(await client.get(f"/v1/series/{series}/dates"))["items"]
+        series_now = _checked_json(await client.get(f"/v1/series/{series}"))
+        dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]
     return Course(series_now, dates, [date["link"] for date in booking["dates"]], card["link"])
 
 
-async def goes_on(course: Course, client: httpx.AsyncClient, http: httpx.AsyncClient) -> None:
+async def assert_course_works(course: Course, client: httpx.AsyncClient, http: httpx.AsyncClient) -> None:
     """Assert that the series is unchanged, the pass can be used and the booking can be cancelled."""
-    series = _good(await client.get(f"/v1/series/{course.series['id']}"))
+    series = _checked_json(await client.get(f"/v1/series/{course.series['id']}"))
     assert {**series, "url": "", "calendar_url": ""} == {**course.series, "url": "", "calendar_url": ""}
-    assert _good(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
-    together = _good(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
+    assert _checked_json(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
+    together = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
     assert [date["link"] for date in together["dates"]] == course.links
     await _visit(http, course.card, course.dates[2]["event"], 903)
-    assert _good(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
+    assert _checked_json(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
-    cancelled = _good(await http.post(path, headers={"idempotency-key": key_of(904)}))
+    cancelled = _checked_json(await http.post(path, headers={"idempotency-key": key_of(904)}))
     assert {date["status"] for date in cancelled["dates"]} == {"cancelled"}
 
 
 async def _visit(http: httpx.AsyncClient, card: str, event: str, number: int) -> None:
     path, headers = f"/v1/registrations/{card}/visits", {"idempotency-key": key_of(number)}
-    _good(await http.post(path, json={"event": event}, headers=headers))
+    _checked_json(await http.post(path, json={"event": event}, headers=headers))
 
 
-def _good(response: httpx.Response) -> Any:
+def _checked_json(response: httpx.Response) -> Any:
     assert response.is_success, response.text
     return response.json()

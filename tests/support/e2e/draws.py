@@ -48,17 +48,17 @@ class Entrants:
         The time of the draw is set first, because it can only move later from then on.
         """
         change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTERING_S) * 1000)}}
-        await self._ask("PATCH", self._event_path, json=change, headers=self._organizer)
+        await self._request("PATCH", self._event_path, json=change, headers=self._organizer)
         for number in range(ENTRANTS):
             body, headers = person(number), {"idempotency-key": key_of(number)}
-            response = await self._ask(
+            response = await self._request(
                 "POST", f"{self._event_path}/registrations", json=body, headers=headers
             )
             self._links[body["contact"]["email"]] = response.json()["link"]
         await until(lambda: len(self._mails("Please confirm")) == ENTRANTS, "the mails with the codes")
         for email, (mail,) in self._mails("Please confirm").items():
             body = {"mail_code": re.search(r"\?code=(\w+)", mail.get_body(("plain",)).get_content())[1]}
-            await self._ask("POST", f"/v1/registrations/{self._links[email]}/confirm", json=body)
+            await self._request("POST", f"/v1/registrations/{self._links[email]}/confirm", json=body)
 
     async def close(self) -> dict[str, Any]:
         """Wait until entries have closed and the list is published, and return the proof."""
@@ -76,7 +76,7 @@ class Entrants:
         }
         emails, results = {}, {}
         for email, link in self._links.items():
-            registration = (await self._ask("GET", f"/v1/registrations/{link}")).json()["registration"]
+            registration = (await self._request("GET", f"/v1/registrations/{link}")).json()["registration"]
             emails[registration["id"]] = email
             results[email] = (
                 registration["entry"]["place"],
@@ -87,7 +87,7 @@ class Entrants:
         file = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
             sorted(f"{entry_id(id_)} 1\n" for id_ in emails)
         )
-        assert (await self._ask("GET", f"{self._event_path}/draw/entries")).text == file
+        assert (await self._request("GET", f"{self._event_path}/draw/entries")).text == file
         order = [
             emails[identity] for identity in expected_order(emails, file, proof["secret"], proof["signature"])
         ]
@@ -105,12 +105,12 @@ class Entrants:
     async def _proof_when(self, condition: Any) -> dict[str, Any]:
         async with asyncio.timeout(START_TIMEOUT_S):
             while True:
-                proof = (await self._ask("GET", f"{self._event_path}/draw")).json()
+                proof = (await self._request("GET", f"{self._event_path}/draw")).json()
                 if condition(proof):
                     return proof
                 await asyncio.sleep(0.2)
 
-    async def _ask(self, method: str, path: str, **options: Any) -> httpx.Response:
+    async def _request(self, method: str, path: str, **options: Any) -> httpx.Response:
         async with httpx.AsyncClient(base_url=self.url, timeout=30, trust_env=False, verify=False) as client:
             response = await client.request(method, path, **options)
         assert response.status_code in (200, 201), response.text

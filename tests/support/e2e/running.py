@@ -58,7 +58,7 @@ def wrong_clock(file: Path) -> dict[str, str]:
     return {"PYTHONPATH": str(Path(__file__).with_name("wrong_clock")), "WRONG_CLOCK_FILE": str(file)}
 
 
-class Platform:
+class ServerProcess:
     """A data directory and the server process that currently runs on it, if any."""
 
     def __init__(self, directory: Path, prefix: Sequence[str] = ()) -> None:
@@ -107,7 +107,7 @@ class Platform:
         if not serving.done():
             serving.set_exception(AssertionError("veltrix did not serve:\n" + "\n".join(self.tail)))
 
-    async def _gone(self) -> int:
+    async def _wait_for_exit(self) -> int:
         assert self.process is not None
         code = await asyncio.wait_for(self.process.wait(), START_TIMEOUT_S)
         if self._reader is not None:
@@ -139,14 +139,14 @@ class Platform:
     async def kill(self) -> None:
         """Send SIGKILL and wait for the exit."""
         self._signal(signal.SIGKILL)
-        await self._gone()
+        await self._wait_for_exit()
 
     async def stop(self) -> int:
         """Send SIGTERM and return the exit code."""
         assert self.process is not None
         if self.process.returncode is None:
             self._signal(signal.SIGTERM)
-        return await self._gone()
+        return await self._wait_for_exit()
 
     async def wait_for_checker(self) -> None:
         """Wait for a round of the live checker that begins after this call."""
@@ -214,7 +214,7 @@ class Platform:
             return [json.loads(line) for line in response.text.splitlines() if line]
 
 
-class WrongPlatform(Platform):
+class SkewedClockPlatform(ServerProcess):
     """A platform whose clock a test sets."""
 
     @property
@@ -245,7 +245,7 @@ def key_of(number: int) -> str:
     return f"{number:032x}"
 
 
-async def told(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
+async def wait_for_notices(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
     """Wait until a channel has exactly `people` notices, all accepted, and return their details."""
     async with asyncio.timeout(START_TIMEOUT_S):
         while True:

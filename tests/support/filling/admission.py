@@ -8,7 +8,7 @@ from email.parser import Parser
 from typing import Any
 
 from tests.support.filling.conference import TRANSFER
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.site.camp import CAMP, PDF, QUESTIONS, child, family
 from tests.support.site.mailed_codes import mailed_code
@@ -22,7 +22,7 @@ PAID: dict[str, Any] = {
 }
 
 
-async def admit(platform: Platform) -> None:
+async def admit(platform: RemotePlatform) -> None:
     await _course(platform)
     await _time_slots(platform)
     await _reserved_seats(platform)
@@ -33,7 +33,7 @@ async def admit(platform: Platform) -> None:
     await _combined_mail(platform)
 
 
-async def _combined_mail(platform: Platform) -> None:
+async def _combined_mail(platform: RemotePlatform) -> None:
     """An office orders so often that its mails are combined, and then lifts that limit."""
     event = await platform.event(
         "acme",
@@ -60,7 +60,7 @@ async def _combined_mail(platform: Platform) -> None:
     await platform.until(has_arrived)
 
 
-async def _course(platform: Platform) -> None:
+async def _course(platform: RemotePlatform) -> None:
     """An online event with days: one is moved, and one is cancelled with a refund. Some guests were added."""
     days = {"starts_at": "2031-06-10T09:00", "ends_at": "2031-06-10T17:00", "rule": "FREQ=WEEKLY;COUNT=4"}
     fields = {"days": days, "ends_at": "2031-07-01T17:00", "join_url": "https://meet.example.org/clay"}
@@ -82,10 +82,10 @@ async def _course(platform: Platform) -> None:
     platform.example("acme", event=event, day="day-4")
     platform.example("acme", event=event, email="cleo@example.org")
     platform.example("", ref=cleo["link"])
-    platform.ask("", f"/r/{cleo['link']}", has=["Cleo Clay"])
+    platform.read_later("", f"/r/{cleo['link']}", has=["Cleo Clay"])
 
 
-async def _reserved_seats(platform: Platform) -> None:
+async def _reserved_seats(platform: RemotePlatform) -> None:
     """A seating plan, and a ticket whose seat was changed."""
     categories = [{"key": "seat", "title": "Plain seat", "pools": ["seats"]}]
     fields = {"hall": "= Stalls\nA-C: 1-4 _ 5-8", "choose_spots": True}
@@ -96,10 +96,10 @@ async def _reserved_seats(platform: Platform) -> None:
         created["registration"]["id"], "spots", {"seats": [{"seat": 1, "spot": "Stalls/C/1"}]}, who="acme"
     )
     platform.example("acme", event=event)
-    platform.ask("", f"/r/{created['link']}", has=["Rita Row"])
+    platform.read_later("", f"/r/{created['link']}", has=["Rita Row"])
 
 
-async def _time_slots(platform: Platform) -> None:
+async def _time_slots(platform: RemotePlatform) -> None:
     """Timed entry and a tour, one of whose slots is cancelled."""
     categories = [{"key": "seat", "title": "Plain seat"}, {"key": "tour", "title": "Tour", "addon_to": []}]
     programme = [item("entry", "10:00", "seat", capacity=3), item("tour", "11:00", place="Gate")]
@@ -109,10 +109,10 @@ async def _time_slots(platform: Platform) -> None:
     created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
     await platform.api("acme", "POST", f"/v1/events/{event}/slots/cancel", {"slots": ["tour/3"]})
     platform.example("acme", event=event)
-    platform.ask("", f"/r/{created['link']}", has=["Tim Timed"])
+    platform.read_later("", f"/r/{created['link']}", has=["Tim Timed"])
 
 
-async def _camp(platform: Platform) -> None:
+async def _camp(platform: RemotePlatform) -> None:
     """Register two children for a camp, one of them with an uploaded consent form."""
     blank = await platform.api("acme", "POST", "/v1/blank-forms?name=card.pdf", content=PDF)
     card = {"key": "card", "label": "Membership card", "kind": "file", "blank_form": blank["blank_form"]}
@@ -124,10 +124,10 @@ async def _camp(platform: Platform) -> None:
     )
     created = await platform.api("", "POST", f"/v1/events/{event}/registrations", body)
     platform.example("", ref=created["link"], question="card")
-    platform.ask("", f"/r/{created['link']}/change", has=["file.pdf"])
+    platform.read_later("", f"/r/{created['link']}/change", has=["file.pdf"])
 
 
-async def _invited_only(platform: Platform) -> None:
+async def _invited_only(platform: RemotePlatform) -> None:
     """Create an invitation-only event with one accepted and one revoked invitation."""
     event = await platform.event("acme", "reception", invited_only=True)
     path = f"/v1/events/{event}/invitations"
@@ -139,7 +139,7 @@ async def _invited_only(platform: Platform) -> None:
     platform.example("", invitation=invitation)
 
 
-async def _unpaid_limit(platform: Platform) -> None:
+async def _unpaid_limit(platform: RemotePlatform) -> None:
     """Two orders exceed their network's share, and one of them is confirmed by mail.
 
     That needs working mail, so their organizer saves a mail account.
@@ -162,7 +162,7 @@ async def _unpaid_limit(platform: Platform) -> None:
         await platform.until(are_all_sent)
 
 
-async def _open_draw(platform: Platform) -> None:
+async def _open_draw(platform: RemotePlatform) -> None:
     """A draw with the beacon. One entry is confirmed, one withdrawn, and one unverified."""
     event = await platform.event("acme", "final", **PAID, draw={"closes_at": "2031-05-01T08:00:00Z"})
     entries = [
@@ -173,11 +173,11 @@ async def _open_draw(platform: Platform) -> None:
     await platform.act(entries[1]["link"], "cancel")
     for entry in entries:
         platform.example("", ref=entry["link"])
-    platform.ask("", "/e/acme/final", "/e/acme/final/draw", has=["Final evening"])
+    platform.read_later("", "/e/acme/final", "/e/acme/final/draw", has=["Final evening"])
 
 
 async def confirm_by_mail(
-    platform: Platform, registration: dict[str, Any], server: MailServer | None = None
+    platform: RemotePlatform, registration: dict[str, Any], server: MailServer | None = None
 ) -> None:
     """Wait for the mail with the registration's code, at this server or in the spool, and send the code."""
     code = None

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 
 CLUB = "delta"
 TASK_FORMATS = ("cloudevents", "slack", "ntfy")
 
 
-async def announce(platform: Platform) -> None:
+async def announce(platform: RemotePlatform) -> None:
     branding = {"name": "Delta Club", "region": "US", "languages": ["en", "es"]}
     await platform.api(CLUB, "PUT", "/v1/branding", branding)
     await _task_channels(platform)  # first, because reviews pause for minutes while nobody listens
@@ -17,7 +17,7 @@ async def announce(platform: Platform) -> None:
     platform.example(CLUB, q="Marta")
 
 
-async def _new_time_and_place(platform: Platform) -> None:
+async def _new_time_and_place(platform: RemotePlatform) -> None:
     """Change an event three times, notifying attendees of the first two changes."""
     event = await platform.event(CLUB, "lecture", venue="Customs House", languages=["en", "es", "pl"])
     guest = await platform.guest(event, "Marta Moved", locale="es")
@@ -27,10 +27,10 @@ async def _new_time_and_place(platform: Platform) -> None:
         {"venue": "Fire Station, Hill Road 8", "notify": False},
     ):
         await platform.api(CLUB, "PATCH", f"/v1/events/{event}", change)
-    platform.ask("", f"/r/{guest['link']}", has=["Customs House", "A pipe burst."])
+    platform.read_later("", f"/r/{guest['link']}", has=["Customs House", "A pipe burst."])
 
 
-async def _pinned_message(platform: Platform) -> None:
+async def _pinned_message(platform: RemotePlatform) -> None:
     """Pin a message on all dates of a series, and create a check-in link for all of them."""
     first = await platform.event(CLUB, "choir")
     body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
@@ -51,10 +51,10 @@ async def _pinned_message(platform: Platform) -> None:
         return "Bring a cup." in await platform.api("", "GET", f"/r/{guest['link']}")
 
     await platform.until(is_pinned)
-    platform.ask("", f"/r/{guest['link']}", has=["Bring a cup."])
+    platform.read_later("", f"/r/{guest['link']}", has=["Bring a cup."])
 
 
-async def _task_channels(platform: Platform) -> None:
+async def _task_channels(platform: RemotePlatform) -> None:
     """Notify a member, and a webhook endpoint of each format, of a pending application."""
     endpoints = []
     for name in TASK_FORMATS:
@@ -76,7 +76,7 @@ async def _task_channels(platform: Platform) -> None:
         await platform.api(CLUB, "PATCH", f"/v1/endpoints/{endpoint}", {"enabled": False})
 
 
-async def count_tasks(platform: Platform, organizer: str) -> None:
+async def count_tasks(platform: RemotePlatform, organizer: str) -> None:
     """Update the stored tasks of every event. The list of all tasks updates only those it has time for."""
     for event in (await platform.api(organizer, "GET", "/v1/events?limit=100"))["items"]:
         await platform.api(organizer, "GET", f"/v1/tasks?event={event['id']}")

@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.filling.admission import confirm_by_mail
 from tests.support.filling.fill import ENTERING_S
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 
 
-async def open_beacon_draw(platform: Platform) -> str:
+async def open_beacon_draw(platform: RemotePlatform) -> str:
     """Three people enter for one seat and one place on the waitlist. Needs a clock at the real time."""
     soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
     fields = {"pools": [{"key": "room", "capacity": 1}], "waitlist": {"size": 1}}
@@ -20,7 +20,7 @@ async def open_beacon_draw(platform: Platform) -> str:
     return event
 
 
-async def finish_beacon_draw(platform: Platform, event: str) -> None:
+async def finish_beacon_draw(platform: RemotePlatform, event: str) -> None:
     async def is_done() -> bool:
         await platform.later(0.25)
         return (await platform.api("", "GET", f"/v1/events/{event}/draw"))["phase"] == "done"

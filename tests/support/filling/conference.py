@@ -10,9 +10,9 @@ from typing import Any
 
 from tests.support.console.browsing import Browser
 from tests.support.filling.organizers import PICTURE, picture, team
-from tests.support.filling.platform import Platform, cookies_of, send
-from tests.support.house import strong_key
+from tests.support.filling.platform import RemotePlatform, cookies_of, send
 from tests.support.payments.questions import statement
+from tests.support.platform import strong_key
 
 QUESTIONS: list[dict[str, Any]] = [
     {
@@ -183,9 +183,9 @@ CONFERENCE: dict[str, Any] = {
     "check_in_lists": LISTS,
     **CODES,
 }
-GIVEN: dict[str, Any] = {"answers": ANSWERS, "form_version": 3}
-BY_TRANSFER = GIVEN | {"payment": "transfer"}
-AT_DOOR = GIVEN | {"payment": "at_door"}
+FORM_FIELDS: dict[str, Any] = {"answers": ANSWERS, "form_version": 3}
+BY_TRANSFER = FORM_FIELDS | {"payment": "transfer"}
+AT_DOOR = FORM_FIELDS | {"payment": "at_door"}
 BANK_FILE = """"Umsätze Girokonto";;;;
 Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 18.12.2026;Ada Löwe;Karte {ada};318,00;1.025,00
@@ -196,7 +196,7 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 """
 
 
-async def conference(platform: Platform) -> str:
+async def conference(platform: RemotePlatform) -> str:
     """Create the conference and return its id."""
     event = await platform.event("acme", "devdays", **CONFERENCE)
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PICTURE)
@@ -213,13 +213,13 @@ async def conference(platform: Platform) -> str:
     await _invitations(platform, event)
     await _jobs(platform, event)
     await _series(platform)
-    platform.ask("", "/e/acme/devdays", f"/embed/{event}", has=["Dev Days"])
-    platform.ask("", f"/e/{event}?step=details", has=["Dev Days", "Company"])
-    platform.ask("", f"/embed/{event}/seats", f"/tickets/{event}", "/e/acme", has=["Dev Days"])
+    platform.read_later("", "/e/acme/devdays", f"/embed/{event}", has=["Dev Days"])
+    platform.read_later("", f"/e/{event}?step=details", has=["Dev Days", "Company"])
+    platform.read_later("", f"/embed/{event}/seats", f"/tickets/{event}", "/e/acme", has=["Dev Days"])
     return event
 
 
-async def _series(platform: Platform) -> None:
+async def _series(platform: RemotePlatform) -> None:
     """Create a weekly series with a booking of all dates and a pass."""
     event = await platform.event(
         "acme", "pottery", title={"default": "en", "values": {"en": "Pottery", "de": "Töpfern"}}
@@ -231,11 +231,15 @@ async def _series(platform: Platform) -> None:
         "changeable_until": 0,
     }
     series = (await platform.api("acme", "POST", "/v1/series", body))["id"]
-    platform.ask("acme", f"/console/series/{series}", f"/console/series/{series}/calendar", has=["Pottery"])
-    platform.ask("owner", f"/console/series/{series}/money", has=["Pottery"])  # a free series has no such tab
+    platform.read_later(
+        "acme", f"/console/series/{series}", f"/console/series/{series}/calendar", has=["Pottery"]
+    )
+    platform.read_later(
+        "owner", f"/console/series/{series}/money", has=["Pottery"]
+    )  # a free series has no such tab
     ada = await platform.guest(event, "Ada Potter", "seat")
     platform.example("", organizer="acme", series=series)
-    platform.ask("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
+    platform.read_later("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
 
     async def has_all_dates() -> bool:
         return not (await platform.api("acme", "GET", f"/v1/series/{series}"))["unmade"]
@@ -247,16 +251,16 @@ async def _series(platform: Platform) -> None:
         "dates": [{"event": item["event"], "seats": [{"category": "seat"}]} for item in dates],
     }
     links = (await platform.api("", "POST", "/v1/bookings", booked, idempotency_key=strong_key()))["dates"]
-    platform.ask("", f"/r/{links[0]['link']}", has=["Cy Potter"])
+    platform.read_later("", f"/r/{links[0]['link']}", has=["Cy Potter"])
     offer = {"visits": 10, "months": 60, "price": {"amount_minor": 9000, "currency": "EUR"}}
     sale = (await platform.api("acme", "POST", f"/v1/series/{series}/cards", offer))["event"]
     card = await platform.guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
     await platform.act(card["id"], "payments", {"amount_minor": 9000}, who="acme")
-    platform.ask("", f"/r/{card['link']}", f"/r/{card['link']}/withdraw", has=["Pottery"])
-    platform.ask("acme", f"/console/events/{sale}/people/{card['id']}", has=["Bo Potter"])
+    platform.read_later("", f"/r/{card['link']}", f"/r/{card['link']}/withdraw", has=["Pottery"])
+    platform.read_later("acme", f"/console/events/{sale}/people/{card['id']}", has=["Bo Potter"])
 
 
-async def _payments(platform: Platform, event: str) -> dict[str, Any]:
+async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
     """People who paid by transfer: all, some of it, too much, not yet, and with the money returned."""
 
     async def record_payment(registration: dict[str, Any], amount: int, reference: str = "") -> None:
@@ -304,11 +308,11 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     results = {item["result"] for item in report["payments"]}
     assert len(results) > 1, "some are recorded, and others are not"
     platform.example("", ref=ada["link"])
-    platform.ask("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
+    platform.read_later("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
     return ben
 
 
-async def _bank_problems(platform: Platform) -> None:
+async def _bank_problems(platform: RemotePlatform) -> None:
     """A refund to the account that paid, which the bank returned, and a dismissed payment question."""
     categories = [{"key": "seat", "title": "Plain seat", "price": _euros(2500)}]
     event = await platform.event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
@@ -323,7 +327,7 @@ async def _bank_problems(platform: Platform) -> None:
     questions = (await platform.api("acme", "GET", "/v1/payment-questions"))["items"]
     (gift,) = [question["id"] for question in questions if question["amount_minor"] == 777]
     await platform.api("acme", "POST", f"/v1/payment-questions/{gift}/dismiss")
-    platform.ask("acme", "/v1/payment-questions?dismissed=true")
+    platform.read_later("acme", "/v1/payment-questions?dismissed=true")
     await platform.act(buyer["id"], "cancel", who="acme")
     await platform.act(buyer["id"], "money-returns", who="acme")
     files = f"/v1/events/{event}/refund-files"
@@ -332,7 +336,7 @@ async def _bank_problems(platform: Platform) -> None:
     await platform.api("acme", "POST", f"{path}/returned", {"transfer": 1})
 
 
-async def _codes(platform: Platform, event: str) -> dict[str, Any]:
+async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
     """People with codes and add-ons, and one who waits for a workshop."""
     door = await platform.guest(
         event,
@@ -349,7 +353,9 @@ async def _codes(platform: Platform, event: str) -> dict[str, Any]:
         path = f"/v1/events/{event}/code-batches/{batch}"
         codes[batch] = (await platform.api("acme", "GET", path))["codes"][0]["code"]
         platform.example("acme", event=event, batch=batch)
-    speaker = await platform.guest(event, "Sue Speaker", "speaker", **GIVEN, access_code=codes["speakers"])
+    speaker = await platform.guest(
+        event, "Sue Speaker", "speaker", **FORM_FIELDS, access_code=codes["speakers"]
+    )
     await platform.guest(event, "Petra Press", "vip", **AT_DOOR, access_code="PRESS")
     await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
     dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
@@ -359,7 +365,7 @@ async def _codes(platform: Platform, event: str) -> dict[str, Any]:
     return door
 
 
-async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: dict[str, Any]) -> None:
+async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], door: dict[str, Any]) -> None:
     """Tickets that were offered, taken over, given away and exchanged, notes, and a person who was erased."""
     seats = [{"seat": item["seats"][0]["number"]} for item in (ben, door)]
     offers = [
@@ -382,10 +388,10 @@ async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: di
     await platform.api("acme", "PATCH", f"/v1/registrations/{erased['id']}/note", {"text": "Erik called."})
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
     platform.example("", offer=offers[1])
-    platform.ask("", f"/o/{offers[1]}", has=["Dev Days"])
+    platform.read_later("", f"/o/{offers[1]}", has=["Dev Days"])
 
 
-async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) -> None:
+async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, Any]) -> None:
     """Check-ins by a program and on phones, with and without a network, a walk-in, and an undone check-in."""
     base = f"/v1/events/{event}"
     rows = await platform.api("acme", "GET", f"{base}/export?by=seat&format=ndjson&status=confirmed")
@@ -430,20 +436,20 @@ async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) ->
     devices = (await platform.api("acme", "GET", f"{base}/doors"))["devices"]
     (locked,) = [item["id"] for item in devices if item["name"] == "Tim"]
     await platform.api("acme", "DELETE", f"{base}/doors/{locked}")
-    platform.ask("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
-    platform.ask("phone", f"/door/{event}", has=["Dev Days"])
-    platform.ask("", link[link.index("/door/") :], f"/t/{config['short']}/{first}", has=["Dev Days"])
+    platform.read_later("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
+    platform.read_later("phone", f"/door/{event}", has=["Dev Days"])
+    platform.read_later("", link[link.index("/door/") :], f"/t/{config['short']}/{first}", has=["Dev Days"])
 
 
-async def _box_office(platform: Platform, event: str, phone: Browser) -> None:
+async def _box_office(platform: RemotePlatform, event: str, phone: Browser) -> None:
     """A sale by card terminal."""
     path = f"/door/{event}/box-office"
     await phone.open(path)
     await send(phone, {"n.regular": "1", "name": "Walter Walker", "action": "terminal"}, path)
-    platform.ask("phone", phone.page.url.path, f"{path}/summary", has=["Dev Days"])
+    platform.read_later("phone", phone.page.url.path, f"{path}/summary", has=["Dev Days"])
 
 
-async def _invitations(platform: Platform, event: str) -> None:
+async def _invitations(platform: RemotePlatform, event: str) -> None:
     """One invitation that was declined, and one without an answer."""
     path = f"/v1/events/{event}/invitations"
     addresses = "Ines Roth <ines@example.org>, ivo@example.org"
@@ -453,10 +459,10 @@ async def _invitations(platform: Platform, event: str) -> None:
     )
     await platform.api("", "POST", f"/v1/invitations/{declined}/decline")
     platform.example("", invitation=silent)
-    platform.ask("", f"/i/{silent}", f"/i/{silent}/order", f"/i/{declined}", has=["Dev Days"])
+    platform.read_later("", f"/i/{silent}", f"/i/{silent}/order", f"/i/{declined}", has=["Dev Days"])
 
 
-async def _messages(platform: Platform, event: str) -> None:
+async def _messages(platform: RemotePlatform, event: str) -> None:
     """A message that is a draft, one that was sent, and some that will be."""
     texts = {
         "en": {"subject": "News of {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"},
@@ -474,7 +480,7 @@ async def _messages(platform: Platform, event: str) -> None:
         await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
 
 
-async def _jobs(platform: Platform, event: str) -> None:
+async def _jobs(platform: RemotePlatform, event: str) -> None:
     """A job of each kind, one of which waits for somebody to begin it."""
     base = f"/v1/events/{event}"
     people = {"people": {"status": "confirmed"}}
@@ -499,13 +505,13 @@ async def _jobs(platform: Platform, event: str) -> None:
     path = f"{base}/uploads/{upload['id']}"
     await run_job(await platform.api("acme", "POST", f"{path}/import", mapping))
     platform.example("acme", event=event, upload=upload["id"])
-    platform.ask("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
+    platform.read_later("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
     unclear, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
     upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
     platform.example("acme", event=event, upload=upload["id"])
-    platform.ask("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
+    platform.read_later("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
     path = "/v1/bank-statements/uploads"
     upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
     platform.example("acme", upload=upload["id"])
-    platform.ask("owner", f"/console/finances/files/{upload['id']}", has=["sum one"])
-    platform.ask("owner", f"/console/events/{event}/export")
+    platform.read_later("owner", f"/console/finances/files/{upload['id']}", has=["sum one"])
+    platform.read_later("owner", f"/console/events/{event}/export")

@@ -13,13 +13,13 @@ import httpx
 
 from veltrix.web.routing import Router
 
-_UNSEEN = {"script", "style", "template"}
-_WRITTEN = {"code", "pre", "textarea"}
+_HIDDEN_TAGS = {"script", "style", "template"}
+_VERBATIM_TAGS = {"code", "pre", "textarea"}
 """Tags that contain user input or code rather than interface text."""
 _LINKS = ("href", "src", "action", "formaction", "data-path")
-_READ = ("alt", "aria-label", "content", "placeholder", "title")
+_TEXT_ATTRIBUTES = ("alt", "aria-label", "content", "placeholder", "title")
 """Attributes that people see or hear."""
-NO_PAGE = 405
+METHOD_NOT_ALLOWED = 405
 """The status of a form target that does not accept GET."""
 SAMPLES = ("/console/templates/{kind}/{locale}/mail",)
 """Routes of pages whose links lead nowhere."""
@@ -41,7 +41,7 @@ class Page(HTMLParser):
         if tag not in _VOID:
             self._within.append(tag)
         self.links += [values[name] for name in _LINKS if values.get(name)]
-        self.texts += [values[name] for name in _READ if values.get(name) and tag != "meta"]
+        self.texts += [values[name] for name in _TEXT_ATTRIBUTES if values.get(name) and tag != "meta"]
 
     def handle_endtag(self, tag: str) -> None:
         """Close the element, and any nested elements whose end tags were omitted."""
@@ -49,12 +49,12 @@ class Page(HTMLParser):
             pass
 
     def handle_data(self, data: str) -> None:
-        if data.strip() and not _UNSEEN & {*self._within} and not _WRITTEN & {*self._within}:
+        if data.strip() and not _HIDDEN_TAGS & {*self._within} and not _VERBATIM_TAGS & {*self._within}:
             self.texts.append(" ".join(data.split()))
 
 
 @dataclass
-class Seen:
+class CrawlResult:
     """The visited routes, the pages by path, and the broken links of one crawl."""
 
     routes: set[str] = field(default_factory=set)
@@ -75,10 +75,10 @@ class Crawler:
     within: tuple[str, ...]
     _files: set[str] = field(default_factory=set)
 
-    async def crawl(self, client: httpx.AsyncClient, begin: Iterable[str]) -> Seen:
+    async def crawl(self, client: httpx.AsyncClient, begin: Iterable[str]) -> CrawlResult:
         """Follow all links from these addresses. Of those that differ only in the values of their query, the
         first one is opened."""
-        result = Seen()
+        result = CrawlResult()
         known: set[tuple[str, tuple[str, ...]]] = set()
         waiting = deque((path, "") for path in begin)
         while waiting:
@@ -95,8 +95,8 @@ class Crawler:
             if "public" in response.headers.get("cache-control", ""):
                 result.public.append(path)
             if response.is_redirect:
-                waiting += _inside([response.headers["location"]], path)
-            elif response.status_code == NO_PAGE:
+                waiting += _internal_links([response.headers["location"]], path)
+            elif response.status_code == METHOD_NOT_ALLOWED:
                 continue
             elif not response.is_success:
                 result.broken.append(f"{path}, linked from {source}: {response.status_code}")
@@ -106,11 +106,11 @@ class Crawler:
                 self._files.add(endpoint.path)
             elif path.startswith(self.within) and endpoint.path not in SAMPLES:
                 page = result.pages[path] = Page(response.text)
-                waiting += _inside(page.links, path)
+                waiting += _internal_links(page.links, path)
         return result
 
 
-def _inside(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
+def _internal_links(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
     """Yield each same-site link with its source page, except links to the page's translations."""
     for link in links:
         parts = urlsplit(urljoin(f"http://localhost:8080{page}", link))
@@ -123,6 +123,6 @@ _PLACEHOLDER = re.compile(r"\{[a-z_]*\}|%\(|\bNone\b(?! of)|\bUndefined\b|\bNaN\
 _KEY = re.compile(r"(?<![\w.])[a-z]+(?:_[a-z]+)+\b")
 
 
-def nonsense(text: str) -> bool:
+def has_placeholder(text: str) -> bool:
     """Return whether a text contains an unfilled placeholder or an untranslated message key."""
     return bool(_PLACEHOLDER.search(text) or _KEY.search(text))

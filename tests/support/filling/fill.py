@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 from tests.support.filling.admission import admit, confirm_by_mail
 from tests.support.filling.conference import conference
 from tests.support.filling.organizers import organize
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
@@ -59,7 +59,7 @@ SELLER = {
 }
 
 
-async def fill(platform: Platform) -> None:
+async def fill(platform: RemotePlatform) -> None:
     """Use every part of the platform."""
     endpoints = await organize(platform)
     event = await conference(platform)
@@ -68,13 +68,13 @@ async def fill(platform: Platform) -> None:
     await admit(platform)
     draw = await _draw(platform)
     await platform.later(END_S)
-    await _drawn(platform, draw)
-    await _expired(platform, others["short"])
+    await _wait_for_draw(platform, draw)
+    await _wait_for_expiry(platform, others["short"])
     await _mails(platform)
     quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
     for endpoint, change in zip(endpoints, quiet, strict=False):  # no webhooks when the data is loaded
         await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
-    _ask_with_filters(platform, event)
+    _add_filtered_requests(platform, event)
     for who, texts in {
         "owner": ["Dev Days", "Begun, not created"],
         "manager": ["Dev Days", "Gala"],
@@ -82,13 +82,13 @@ async def fill(platform: Platform) -> None:
         "door": ["Dev Days"],
         "beta-owner": ["Tokyo"],
     }.items():
-        platform.ask(who, "/console", has=texts)
-    platform.ask("owner", "/console/account", has=["Laptop", "Example ID"])
-    platform.ask("owner", "/console/team", has=["Viewer Limited"])
-    platform.ask("owner", "/console/branding", has=["Acme e.V."])
+        platform.read_later(who, "/console", has=texts)
+    platform.read_later("owner", "/console/account", has=["Laptop", "Example ID"])
+    platform.read_later("owner", "/console/team", has=["Viewer Limited"])
+    platform.read_later("owner", "/console/branding", has=["Acme e.V."])
 
 
-async def _other_events(platform: Platform) -> dict[str, str]:
+async def _other_events(platform: RemotePlatform) -> dict[str, str]:
     """Create smaller events in every state, and return their ids by name."""
     closed, cancelled = [await platform.event("acme", slug) for slug in ("closed", "cancelled")]
     for event in (closed, cancelled):
@@ -104,12 +104,12 @@ async def _other_events(platform: Platform) -> dict[str, str]:
     await platform.api("acme", "POST", f"/v1/events/{cancelled}/cancel")
     draft = await platform.event("acme", "draft", opened=False, venue="Not decided")
     link = (await platform.api("acme", "POST", f"/v1/events/{draft}/preview"))["url"]
-    platform.ask("", urlsplit(link).path, has=["Not decided"])
+    platform.read_later("", urlsplit(link).path, has=["Not decided"])
     soon = datetime.now(UTC) + timedelta(minutes=1)
     times = [moment.strftime("%Y-%m-%dT%H:%M") for moment in (soon, soon + timedelta(minutes=1))]
     ended = await platform.event("acme", "ended", time_zone="UTC", starts_at=times[0], ends_at=times[1])
     await platform.guest(ended, "Rob Early")
-    platform.ask("", await platform.place_in_line(ended, "Robin"), has=["Robin"])
+    platform.read_later("", await platform.place_in_line(ended, "Robin"), has=["Robin"])
     holds = await _holds(platform)
     website = {"sites": ["https://www.example.org"], "unlisted": [holds["holds"]]}
     await platform.api("acme", "PUT", "/v1/website", website)
@@ -118,7 +118,7 @@ async def _other_events(platform: Platform) -> dict[str, str]:
     return {"gala": await _gala(platform), "online": await _online(platform)} | holds | states
 
 
-async def _gala(platform: Platform) -> str:
+async def _gala(platform: RemotePlatform) -> str:
     """An event in francs with a waitlist: somebody was promoted, some wait, one gave up. One has an invoice,
     and then another for a company."""
     await platform.api("acme", "PUT", "/v1/invoice-details", SELLER)
@@ -146,7 +146,7 @@ async def _gala(platform: Platform) -> str:
     return gala
 
 
-async def _online(platform: Platform) -> str:
+async def _online(platform: RemotePlatform) -> str:
     """An event that is paid online: one has paid, one is on the payment page, one has not begun."""
     await platform.api("acme", "PUT", "/v1/payment-account", {"provider": "practice"})
     event = await platform.event(
@@ -161,14 +161,14 @@ async def _online(platform: Platform) -> str:
         if action:
             payment = await platform.act(guest["link"], "online-payments", {})
             path = f"/practice-payments/{payment['id']}"
-            platform.ask("", f"/r/{guest['link']}/pay", path)
+            platform.read_later("", f"/r/{guest['link']}/pay", path)
         if action == "pay":
             form = {"content": b"do=pay", "content_type": "application/x-www-form-urlencoded"}
             await platform.api("", "POST", path, status=303, **form)
     return event
 
 
-async def _applications(platform: Platform) -> None:
+async def _applications(platform: RemotePlatform) -> None:
     """An event with approval: one is approved, one declined, two wait for an answer."""
     event = await platform.event("acme", "retreat", title="Retreat", needs_approval=True)
     anna, dirk, *_ = [
@@ -178,7 +178,7 @@ async def _applications(platform: Platform) -> None:
     await platform.api("acme", "POST", f"/v1/registrations/{dirk['id']}/decline", {"note": "Next year!"})
 
 
-async def _draw(platform: Platform) -> str:
+async def _draw(platform: RemotePlatform) -> str:
     """A draw for one seat that is about to close. Two people confirm their entries, and one does not.
 
     It closes within a minute, because a cluster's log time follows Kafka's clock, which cannot be moved.
@@ -189,11 +189,11 @@ async def _draw(platform: Platform) -> str:
     _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
     for entry in entries:
         await confirm_by_mail(platform, entry)
-        platform.ask("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
+        platform.read_later("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
     return event
 
 
-async def _drawn(platform: Platform, event: str) -> None:
+async def _wait_for_draw(platform: RemotePlatform, event: str) -> None:
     async def is_done() -> bool:
         return (await platform.api("", "GET", f"/v1/events/{event}/draw"))["phase"] == "done"
 
@@ -201,7 +201,7 @@ async def _drawn(platform: Platform, event: str) -> None:
     await platform.until(is_done)
 
 
-async def _holds(platform: Platform) -> dict[str, str]:
+async def _holds(platform: RemotePlatform) -> dict[str, str]:
     """Seats that were held, and then confirmed, released, extended, or lost."""
     lasting = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
     event = await platform.event("acme", "holds", holds=lasting, title="Holds", seats_per_registration=5)
@@ -218,7 +218,7 @@ async def _holds(platform: Platform) -> dict[str, str]:
     return {"holds": event, "short": short}
 
 
-async def _expired(platform: Platform, event: str) -> None:
+async def _wait_for_expiry(platform: RemotePlatform, event: str) -> None:
     """Wait until the platform has ended an event's holds."""
     path = f"/v1/events/{event}/summary"
 
@@ -228,7 +228,7 @@ async def _expired(platform: Platform, event: str) -> None:
     await platform.until(ended)
 
 
-async def _tokyo(platform: Platform) -> None:
+async def _tokyo(platform: RemotePlatform) -> None:
     """An event of another organizer, in a currency without cents."""
     tokyo = await platform.event(
         "beta",
@@ -241,7 +241,7 @@ async def _tokyo(platform: Platform) -> None:
     await platform.guest(tokyo, "Sakura 山田", locale="ja")
 
 
-async def _mails(platform: Platform) -> None:
+async def _mails(platform: RemotePlatform) -> None:
     """Record a bounce and an unsubscription."""
 
     def conference_notices() -> list[str]:
@@ -262,14 +262,14 @@ async def _mails(platform: Platform) -> None:
     await platform.api("", "POST", urlsplit(links[0]).path, **form)
 
 
-def _ask_with_filters(platform: Platform, event: str) -> None:
+def _add_filtered_requests(platform: RemotePlatform, event: str) -> None:
     """Requests with optional parameters or fewer rights, which do not follow from the API's description."""
     filters = [
         *("q=Löwe", "payment=due", "payment=refund_owed", "tag=vip", "addon=rust", "answer=diet:vegan"),
         *("checked_in=true", "email=byron@example.org"),
     ]
-    platform.ask("acme", *(f"/v1/events/{event}/registrations?{query}" for query in filters))
-    platform.ask("acme", f"/v1/jobs?event={event}", "/v1/notices?channel=webhook&limit=5&status=dead")
-    platform.ask("reader", "/v1/events?limit=100")
+    platform.read_later("acme", *(f"/v1/events/{event}/registrations?{query}" for query in filters))
+    platform.read_later("acme", f"/v1/jobs?event={event}", "/v1/notices?channel=webhook&limit=5&status=dead")
+    platform.read_later("reader", "/v1/events?limit=100")
     for name in ("ada", "byron", "ben", "dora", "erik", "nora", "paul", "rita", "silent0", "walt", "nobody"):
         platform.example("acme", email=f"{name}@example.org")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.filling.admission import PAID
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 
 MEMBERS = """Name,Email,Status,Amount paid
 Pelle Part,pelle@example.org,on board,20.00
@@ -12,13 +12,13 @@ Abel Absent,abel@example.org,ashore,
 """
 
 
-async def change_guest_lists(platform: Platform) -> None:
+async def change_guest_lists(platform: RemotePlatform) -> None:
     await _late_companion(platform)
     await _applications(platform)
     await _paid_elsewhere(platform)
 
 
-async def _late_companion(platform: Platform) -> None:
+async def _late_companion(platform: RemotePlatform) -> None:
     """A private dinner moves while one invitation is unanswered."""
     fields = {"invited_only": True, "hides_details": True, "venue": "Boathouse", "seats_per_registration": 2}
     event = await platform.event("acme", "dinner", **fields)
@@ -31,7 +31,7 @@ async def _late_companion(platform: Platform) -> None:
     await platform.api("acme", "PATCH", path, {"venue": "Clubhouse"})
 
 
-async def _applications(platform: Platform) -> None:
+async def _applications(platform: RemotePlatform) -> None:
     """Approve an application that was declined, and erase another applicant."""
     event = await platform.event("acme", "residency", needs_approval=True, one_application=True)
     declined = await platform.guest(event, "Delia Declined")
@@ -41,7 +41,7 @@ async def _applications(platform: Platform) -> None:
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erna@example.org"})
 
 
-async def _paid_elsewhere(platform: Platform) -> None:
+async def _paid_elsewhere(platform: RemotePlatform) -> None:
     """A list with its own statuses and a partial payment, and a refund outside the platform."""
     event = await platform.event("acme", "cruise", **PAID)
     path = f"/v1/events/{event}/uploads"

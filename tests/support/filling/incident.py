@@ -12,11 +12,11 @@ from typing import Any
 
 from tests.support.filling.conference import TRANSFER
 from tests.support.filling.money import COMPANY, MERCHANT, PAID_EVENT, PRICE_MINOR, SELLER
-from tests.support.filling.platform import Platform, send
+from tests.support.filling.platform import RemotePlatform, send
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import MovedClock
-from tests.support.house import strong_key
 from tests.support.notification.mail_server import MailServer
+from tests.support.platform import strong_key
 from veltrix.domain import limits
 from veltrix.encoding.wire import rfc3339
 
@@ -29,7 +29,7 @@ QUEUED_MAILS = Counter(
 """The minimum number of mails that are queued for each address at the end."""
 
 
-async def waiting_mails(platform: Platform) -> list[Json]:
+async def waiting_mails(platform: RemotePlatform) -> list[Json]:
     """The merchant's mails that are neither sent nor given up, without reminders for later days."""
     notices = (await platform.api(MERCHANT, "GET", "/v1/notices?limit=100"))["items"]
     waiting = [notice for notice in notices if notice["status"] in ("pending", "attempting")]
@@ -40,7 +40,7 @@ async def waiting_mails(platform: Platform) -> list[Json]:
 class Incident:
     """The phases of the incident. Call the public methods in order, restarting the services before each."""
 
-    platform: Platform
+    platform: RemotePlatform
     provider: Provider
     clock: MovedClock
     _course: str = ""
@@ -164,7 +164,7 @@ class Incident:
             f"ApplePass {content['authenticationToken']}",
         )
         await self.platform.api("", "POST", path, {"pushToken": "abc123"}, authorization=authorization)
-        self.platform.ask("", device)
+        self.platform.read_later("", device)
         self.platform.example(MERCHANT, email="paula@example.org")
 
     async def _import_long_list(self) -> None:

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
 from tests.support.filling.announcements import CLUB
-from tests.support.filling.platform import Platform
-from tests.support.messaging.microsoft import APP, SECRET, Microsoft
+from tests.support.filling.platform import RemotePlatform
+from tests.support.messaging.microsoft import APP, SECRET, FakeTokenEndpoint
 from tests.support.notification.mail_server import MailServer, serving
 
 MICROSOFT_CUSTOMER = "epsilon"
@@ -30,7 +30,7 @@ async def _empty_inbox(reader: asyncio.StreamReader, writer: asyncio.StreamWrite
 
 
 @asynccontextmanager
-async def own_mail_accounts(platform: Platform, microsoft: Microsoft) -> AsyncIterator[None]:
+async def own_mail_accounts(platform: RemotePlatform, microsoft: FakeTokenEndpoint) -> AsyncIterator[None]:
     """Create the accounts, and run their SMTP and IMAP servers for the duration of the block."""
     async with (
         serving(MailServer(tokens=microsoft.tokens), login=True) as server,

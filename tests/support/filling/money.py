@@ -10,10 +10,10 @@ from zoneinfo import ZoneInfo
 
 from tests.payment_doubles import stripe
 from tests.support.filling.conference import TRANSFER
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import MovedClock
-from tests.support.house import strong_key
+from tests.support.platform import strong_key
 
 MERCHANT = "gamma"
 PRICE_MINOR = 4_900
@@ -46,7 +46,7 @@ Json = dict[str, Any]
 class Merchant:
     """Sells tickets on a platform. Call `sell_in_advance`, `sell` and `leave_refund_requested` in order."""
 
-    def __init__(self, platform: Platform, provider: Provider, clock: MovedClock) -> None:
+    def __init__(self, platform: RemotePlatform, provider: Provider, clock: MovedClock) -> None:
         self._platform = platform
         self._provider = provider
         self._clock = clock

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from PIL import Image
 
 from tests.support.console.browsing import Browser
-from tests.support.filling.platform import Platform, send
-from tests.support.house import strong_key
+from tests.support.filling.platform import RemotePlatform, send
+from tests.support.platform import strong_key
 
 PICTURE = {"content_type": "image/png"}
 MAIL = "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
@@ -27,7 +27,7 @@ RICH_MAIL = (
 )
 
 
-async def organize(platform: Platform) -> list[str]:
+async def organize(platform: RemotePlatform) -> list[str]:
     """Set up two organizers, and return the ids of the first one's webhook endpoints."""
     owner = await platform.member(
         "acme", "owner", name="Ada Owner", email="ada.owner@example.org", role="owner"
@@ -59,7 +59,7 @@ def picture(colour: str) -> bytes:
     return file.getvalue()
 
 
-async def _keys(platform: Platform) -> None:
+async def _keys(platform: RemotePlatform) -> None:
     """Keys with single permissions, and one that was revoked."""
     for name, scopes in {"reader": ["read"], "checker": ["check-in"], "door": ["door"]}.items():
         created = await platform.api("acme", "POST", "/v1/keys", {"scopes": scopes, "label": f"for a {name}"})
@@ -110,7 +110,7 @@ async def _linked_account(browser: Browser) -> None:
     assert "Example ID" in await browser.open(callback.raw_path.decode())
 
 
-async def _mail_texts(platform: Platform) -> None:
+async def _mail_texts(platform: RemotePlatform) -> None:
     texts = [("confirmed/en", "See you at {{ title }}"), ("reminder/de", "Morgen: {{ title }}")]
     for name, subject in [*texts, ("confirmed/en", "See you soon at {{ title }}")]:
         await platform.api("acme", "PUT", f"/v1/templates/{name}", {"subject": subject, "text": MAIL})
@@ -121,7 +121,7 @@ async def _mail_texts(platform: Platform) -> None:
         await platform.api("acme", "POST", "/v1/suppressions", silent)
 
 
-async def _webhooks(platform: Platform) -> list[str]:
+async def _webhooks(platform: RemotePlatform) -> list[str]:
     """Create a plain endpoint, one with all options, and one that responds with 410 Gone."""
     outside = platform.outside
     kinds = ["registration.confirmed", "registration.cancelled"]
@@ -139,7 +139,7 @@ async def _webhooks(platform: Platform) -> list[str]:
     return ids
 
 
-async def team(platform: Platform, event: str) -> None:
+async def team(platform: RemotePlatform, event: str) -> None:
     """A member with each role, some for a single event, and invitations that nobody accepted yet."""
     for role, limited in (("manager", False), ("viewer", True), ("door", True)):
         await platform.member("acme", role, **_profile(role, limited, event))

@@ -12,7 +12,7 @@ from starlette.routing import Route
 
 from tests.support.console.identity_provider import CLIENT, SECRET, Provider
 from tests.support.drand import PUBLIC_KEY, DrandDouble, drand_double
-from tests.support.messaging.microsoft import Microsoft, a_microsoft
+from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_endpoint
 from tests.support.serving import served_app
 from veltrix.adapters.system import SystemClock
 
@@ -36,10 +36,10 @@ def beacon_settings(beacon: DrandDouble, key: str | None = PUBLIC_KEY) -> str:
     return f'[draws]\nbeacon_urls = ["{beacon.url}"]\n' + (f'test_beacon_key = "{key}"\n' if key else "")
 
 
-class Outside(Provider):
+class ExternalServices(Provider):
     """An identity provider that also receives webhooks at /hooks, /gone and /broken."""
 
-    def __init__(self, beacon: DrandDouble, microsoft: Microsoft) -> None:
+    def __init__(self, beacon: DrandDouble, microsoft: FakeTokenEndpoint) -> None:
         super().__init__()
         self.beacon = beacon
         self.microsoft = microsoft
@@ -61,11 +61,11 @@ def _always(status: int):
 
 
 @asynccontextmanager
-async def outside():
+async def external_services():
     """Serve the fakes on the loopback interface."""
     with drand_double(lambda: SystemClock().now_ms()) as beacon:  # follows `moved_clock`
-        async with a_microsoft() as microsoft:
-            services = Outside(beacon, microsoft)
+        async with running_token_endpoint() as microsoft:
+            services = ExternalServices(beacon, microsoft)
             async with served_app(services.app) as url:
                 services.url = url
                 yield services

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from tests.support.console.browsing import Browser
-from tests.support.house import strong_key
+from tests.support.platform import strong_key
 
 ENDED = ("preview", "done", "stopped", "failed")
 """The job states that do not change without a user's action."""
@@ -43,7 +43,7 @@ class Example:
 
 
 @dataclass
-class Platform:
+class RemotePlatform:
     """A connection to a platform, with its users' credentials.
 
     - `connect` makes a client that sends these headers.
@@ -171,7 +171,7 @@ class Platform:
         self.cookies[who] = cookies_of(browser)
         return browser
 
-    def ask(self, who: str, *paths: str, has: list[str] | None = None) -> None:
+    def read_later(self, who: str, *paths: str, has: list[str] | None = None) -> None:
         """Add GET requests to `questions`."""
         self.questions += [Question(who, path, has or []) for path in paths]
 

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 from dataclasses import asdict
 from typing import Any
 
-from tests.payment_doubles.double import Asked, Moved, Payment, Payout, Refund
+from tests.payment_doubles.double import BalanceTransaction, Payment, Payout, ProviderRequest, Refund
 from tests.payment_doubles.stripe import StripeDouble
 
 
@@ -29,7 +29,7 @@ class Provider(StripeDouble):
         """The section of a platform's configuration that sends all providers' requests here."""
         return f'[payments]\nstripe_url = "{self.url}"\nmollie_url = "{self.url}"\n'
 
-    def answer(self, request: Asked) -> Any:
+    def answer(self, request: ProviderRequest) -> Any:
         """Status and body of the response."""
         if self.read_only and request.method != "GET":
             self.refused_changes += 1
@@ -66,7 +66,9 @@ class Provider(StripeDouble):
             self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})
         by_id = {refund.id: refund for payment in self.payments.values() for refund in payment.refunds}
         self.moved = [
-            Moved(**saved | {"page": self.payments.get(saved["page"]), "refund": by_id.get(saved["refund"])})
+            BalanceTransaction(
+                **saved | {"page": self.payments.get(saved["page"]), "refund": by_id.get(saved["refund"])}
+            )
             for saved in state["movements"]
         ]
         self.payouts = [Payout(**saved) for saved in state["payouts"]]

@@ -14,8 +14,8 @@ from unittest.mock import patch
 
 import httpx
 
-from tests.support.filling.outside import outside
-from tests.support.filling.platform import Platform
+from tests.support.filling.outside import external_services
+from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.streams import FirstEventOnly
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sqlite import AccessFile
@@ -30,7 +30,7 @@ from veltrix.web.authentication import new_api_key
 from veltrix.web.routing import Router
 
 URL = "http://localhost:8080"
-EVERYTHING = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)
+FULL_SCOPES = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)
 
 
 @dataclass
@@ -152,10 +152,13 @@ def spooled(config: Config) -> dict[str, str]:
 
 
 @asynccontextmanager
-async def to_fill(directory: Path) -> AsyncIterator[tuple[Platform, MovedClock]]:
+async def empty_platform(directory: Path) -> AsyncIterator[tuple[RemotePlatform, MovedClock]]:
     """An empty platform, whose clock can be moved."""
-    async with outside() as external, moved_clock() as clock:
+    async with external_services() as external, moved_clock() as clock:
         config = config_of(directory, external.settings)
-        keys = {organizer: await new_key(config, organizer, EVERYTHING) for organizer in ("acme", "beta")}
+        keys = {organizer: await new_key(config, organizer, FULL_SCOPES) for organizer in ("acme", "beta")}
         async with served(config) as connect:
-            yield Platform(connect, URL, external.url, clock.later, partial(spooled, config), keys), clock
+            yield (
+                RemotePlatform(connect, URL, external.url, clock.later, partial(spooled, config), keys),
+                clock,
+            )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.support.filling.conference import TRANSFER
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 from tests.support.slots import item
 
 HALL = "= Stalls\n[front]\nbest B\nA-B: 1-3 _ 4-6\nC: 1w 2c 3-4 5-6x\n= Balcony\n[back]\nA: 1-3/2\nB: 2-1"
@@ -16,12 +16,12 @@ def _category(key: str, price_minor: int, *pools: str, **fields: Any) -> dict[st
     return {"key": key, "title": key.title(), "price": price, "pools": pools, **fields}
 
 
-async def fill_venues(platform: Platform) -> None:
+async def fill_venues(platform: RemotePlatform) -> None:
     await _box_office(platform, await _opera(platform))
     await _festival(platform)
 
 
-async def _opera(platform: Platform) -> str:
+async def _opera(platform: RemotePlatform) -> str:
     """Sell numbered seats: two buyers request the same seat, and a discounted group returns a ticket."""
     event = await platform.event(
         "acme",
@@ -48,7 +48,7 @@ async def _opera(platform: Platform) -> str:
     return event
 
 
-async def _box_office(platform: Platform, event: str) -> None:
+async def _box_office(platform: RemotePlatform, event: str) -> None:
     """Sales in cash and by card, a reservation, a returned ticket, and an undone sale."""
     path = f"/v1/events/{event}"
 
@@ -65,7 +65,7 @@ async def _box_office(platform: Platform, event: str) -> None:
     await platform.api("acme", "POST", f"{path}/door-sales/{mistake}/undo", {"scan_id": "undo-sale-1"})
 
 
-async def _festival(platform: Platform) -> None:
+async def _festival(platform: RemotePlatform) -> None:
     """An invoiced workshop is swapped, somebody waits for a tour, and a booked slot and day are cancelled."""
     event = await platform.event(
         "acme",

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 
-from tests.support.house import lines
+from tests.support.platform import lines
 
 
-async def send(house, event, content, kind="text/csv", query="", **headers):
+async def send(platform, event, content, kind="text/csv", query="", **headers):
     """Import a file. Return the report's rows and its last line, or no rows and the error body."""
-    response = await house.organizer.post(
+    response = await platform.organizer.post(
         f"/v1/events/{event}/imports{query}", content=content, headers={"content-type": kind} | headers
     )
     if response.status_code != 200:
@@ -18,9 +18,9 @@ async def send(house, event, content, kind="text/csv", query="", **headers):
     return rows, last
 
 
-async def people(house, event):
+async def people(platform, event):
     """Return the name, first ticket type and answers of each registration."""
-    rows = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
+    rows = (await platform.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
     return [(row["contact"]["name"], row["seats"][0]["category"], row["answers"]) for row in rows]
 
 
@@ -33,15 +33,15 @@ def ndjson(*rows):
     return "\n".join(row if isinstance(row, str) else json.dumps(row) for row in rows)
 
 
-async def preview(house, event, content, kind="text/csv", **options):
+async def preview(platform, event, content, kind="text/csv", **options):
     """The upload and the response to its preview, with the columns as suggested."""
     path = f"/v1/events/{event}/uploads"
-    upload = (await house.organizer.post(path, content=content, headers={"content-type": kind})).json()
+    upload = (await platform.organizer.post(path, content=content, headers={"content-type": kind})).json()
     columns = {column["column"]: column["field"] for column in upload["columns"] if column["field"]}
     body = {"columns": columns, "category": "std"} | options
-    return upload, (await house.organizer.post(f"{path}/{upload['id']}/import", json=body)).json()
+    return upload, (await platform.organizer.post(f"{path}/{upload['id']}/import", json=body)).json()
 
 
-async def report_of(house, job):
+async def report_of(platform, job):
     """The rows of a job's report."""
-    return (await house.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
+    return (await platform.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]

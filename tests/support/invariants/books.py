@@ -25,10 +25,10 @@ class Books:
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", 14))
         spec = event_spec(categories=(category("std", price_minor=100),), payment=terms)
-        self.event = self.asks(ask.CreateEvent(spec, "key")).event
-        self.asks(ask.OpenEvent())
+        self.event = self.decide(ask.CreateEvent(spec, "key")).event
+        self.decide(ask.OpenEvent())
 
-    def asks(self, body: ask.Command, **options: Any) -> Fact:
+    def decide(self, body: ask.Command, **options: Any) -> Fact:
         """Decide a command and return its last fact."""
         return self.add(self.partition.ask(body, getattr(self, "event", ""), **options))
 
@@ -40,18 +40,18 @@ class Books:
         ]
         return judgement.facts[-1]
 
-    def comes(self, *tickets: str) -> Registration:
+    def register(self, *tickets: str) -> Registration:
         registration = self.add(self.partition.register(self.event, *tickets)).registration
         assert registration is not None
         return registration
 
-    def pays(self, registration: Registration, amount_minor: int) -> None:
-        self.asks(
+    def pay(self, registration: Registration, amount_minor: int) -> None:
+        self.decide(
             ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
         )
         self.recorded[self.facts[-1].offset] = amount_minor
 
-    def complaints(self, change: Callable[[Fact], Fact] = lambda fact: fact) -> str:
+    def violations(self, change: Callable[[Fact], Fact] = lambda fact: fact) -> str:
         """Apply `change` to the last fact, and return the violations that `check_money` reports."""
         *facts, last = self.facts
         return "\n".join(check_money([*facts, replace(last, fact=change(last.fact))], self.recorded))

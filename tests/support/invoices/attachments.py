@@ -4,7 +4,7 @@ from tests.support.payments.shop import eventually
 from veltrix.invoices.attachments import InvoiceAttachments
 
 
-async def found(files, *notice):
+async def wait_for_attachments(files, *notice):
     """Poll until `files.find` returns a result instead of a retry delay, and return it."""
     results = []
 
@@ -16,9 +16,9 @@ async def found(files, *notice):
     return results[-1]
 
 
-async def files_of(house, isolation):
+async def invoice_attachments(platform, isolation):
     """Return an `InvoiceAttachments` that uses the platform's stores."""
-    base = house.service.base
+    base = platform.service.base
     ports = base.ports
     return InvoiceAttachments(
         ports.vault, ports.documents, base.stores.brandings, base.signer, ports.entropy, isolation

@@ -1,40 +1,42 @@
 """Invoices for bookings of several dates."""
 
 from tests.support.invoices.business import COMPANY, SELLER
-from tests.support.payments.shop import begun, eventually, noticed
+from tests.support.payments.shop import eventually, send_payment_webhook, start_online_payment
 from tests.support.series.bookings import book, booking, open_dates, paid_dates
 from tests.support.series.priced_dates import PRICED
 
 
-async def invoices(house, ref):
+async def invoices(platform, ref):
     """Return `cancels` and the total of each invoice of a registration, given by link or id."""
-    client = house.organizer if ref.startswith("reg_") else house.public
+    client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.get(f"/v1/registrations/{ref}/invoices")
     assert response.status_code == 200, response.text
     return [(invoice["cancels"], invoice["total_minor"]) for invoice in response.json()["items"]]
 
 
-async def a_course(house, provider, **overrides):
+async def book_paid_dates(platform, provider, **overrides):
     """Book three dates, pay for them together, and return their links."""
-    booked = (await book(house, booking(await paid_dates(house, [3, 3, 3]), **overrides))).json()
-    payment = await begun(house, booked["dates"][0]["link"])
+    booked = (await book(platform, booking(await paid_dates(platform, [3, 3, 3]), **overrides))).json()
+    payment = await start_online_payment(platform, booked["dates"][0]["link"])
     assert provider.pay(payment["id"])
-    await noticed(house, payment["id"])
+    await send_payment_webhook(platform, payment["id"])
 
     async def confirmed():
-        responses = [await house.public.get(f"/v1/registrations/{date['link']}") for date in booked["dates"]]
+        responses = [
+            await platform.public.get(f"/v1/registrations/{date['link']}") for date in booked["dates"]
+        ]
         return all(response.json()["registration"]["status"] == "confirmed" for response in responses)
 
     await eventually(confirmed)
     return [date["link"] for date in booked["dates"]]
 
 
-async def at_the_door(house, **changes):
+async def book_dates_payable_at_door(platform, **changes):
     """Book three unpaid dates with an invoice. Return the event ids and the registration ids."""
-    await house.organizer.put("/v1/invoice-details", json=SELLER)
-    events = await open_dates(house, [3, 3, 3], **PRICED | changes)
-    booked = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
-    responses = [await house.public.get(f"/v1/registrations/{date['link']}") for date in booked["dates"]]
+    await platform.organizer.put("/v1/invoice-details", json=SELLER)
+    events = await open_dates(platform, [3, 3, 3], **PRICED | changes)
+    booked = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
+    responses = [await platform.public.get(f"/v1/registrations/{date['link']}") for date in booked["dates"]]
     ids = [response.json()["registration"]["id"] for response in responses]
-    await eventually(lambda: invoices(house, ids[0]))
+    await eventually(lambda: invoices(platform, ids[0]))
     return events, ids

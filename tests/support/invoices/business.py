@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 import pypdfium2
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.payments.shop import eventually
+from tests.support.platform import local_today, person, running_platform, strong_key
 from veltrix.domain.decider import NEWEST_RULES
 
 SELLER = {
@@ -37,19 +37,19 @@ ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 
 
 @asynccontextmanager
-async def a_business(details=SELLER, rules_version=NEWEST_RULES, **changes):
+async def invoicing_platform(details=SELLER, rules_version=NEWEST_RULES, **changes):
     """Yield a platform with invoice details, and an event that costs 119 euros including 19% VAT."""
-    async with a_house(rules_version=rules_version) as house:
-        await house.adopted()
+    async with running_platform(rules_version=rules_version) as platform:
+        await platform.adopted()
         if details:
-            response = await house.organizer.put("/v1/invoice-details", json=details)
+            response = await platform.organizer.put("/v1/invoice-details", json=details)
             assert response.status_code == 200, response.text
-        yield house, await house.open_event(**(TAXED | changes))
+        yield platform, await platform.open_event(**(TAXED | changes))
 
 
-async def invoiced(house, ref, buyer=COMPANY, status=200):
+async def request_invoice(platform, ref, buyer=COMPANY, status=200):
     """Request an invoice, assert the status, and return the response body."""
-    client = house.organizer if ref.startswith("reg_") else house.public
+    client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.post(
         f"/v1/registrations/{ref}/invoices",
         json={"buyer": buyer},
@@ -59,15 +59,15 @@ async def invoiced(house, ref, buyer=COMPANY, status=200):
     return response.json()
 
 
-async def registered(house, event, name="Ada", seats=1):
+async def register_buyer(platform, event, name="Ada", seats=1):
     """Register a person, and return the registration's id and link."""
-    created = (await house.register(event, person(name, seats))).json()
+    created = (await platform.register(event, person(name, seats))).json()
     return created["registration"]["id"], created["link"]
 
 
-async def paid(house, registration, amount_minor):
+async def post_payment(platform, registration, amount_minor):
     """Record a payment, or a refund if the amount is negative."""
-    response = await house.organizer.post(
+    response = await platform.organizer.post(
         f"/v1/registrations/{registration}/payments",
         json={"amount_minor": amount_minor},
         headers={"idempotency-key": strong_key()},
@@ -75,33 +75,33 @@ async def paid(house, registration, amount_minor):
     assert response.status_code == 200, response.text
 
 
-def words(pdf):
+def text_of_pdf(pdf):
     pages = pypdfium2.PdfDocument(pdf)
     return "\n".join(page.get_textpage().get_text_range() for page in pages).replace("\u00a0", " ")
 
 
-async def books(house, month, *, files=True):
+async def books(platform, month, *, files=True):
     """Export a month's accounting archive, or only its workbook if `files` is false."""
-    started = await house.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
+    started = await platform.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
     assert started.status_code == 201, started.text
 
     async def written():
-        job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
+        job = (await platform.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
         return job["status"] == "done" and job
 
     await eventually(written)
-    return (await house.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
+    return (await platform.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
 
 
-async def workbook_rows(house, month):
+async def workbook_rows(platform, month):
     """The rows of each sheet of a month's workbook, without the headings."""
-    workbook = CalamineWorkbook.from_filelike(io.BytesIO(await books(house, month, files=False)))
+    workbook = CalamineWorkbook.from_filelike(io.BytesIO(await books(platform, month, files=False)))
     return [workbook.get_sheet_by_name(name).to_python()[1:] for name in workbook.sheet_names]
 
 
-async def sheets_of_month(house, month=""):
+async def sheets_of_month(platform, month=""):
     """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
     documents, money, _, sums, open_invoices, *_ = await workbook_rows(
-        house, month or f"{local_today():%Y-%m}"
+        platform, month or f"{local_today():%Y-%m}"
     )
     return [documents, money, sums, open_invoices]

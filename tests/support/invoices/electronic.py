@@ -7,8 +7,15 @@ from xml.etree import ElementTree
 import facturx
 import saxonche
 
-from tests.support.house import person
-from tests.support.invoices.business import BANK, SELLER, a_business, invoiced, paid, registered
+from tests.support.invoices.business import (
+    BANK,
+    SELLER,
+    invoicing_platform,
+    post_payment,
+    register_buyer,
+    request_invoice,
+)
+from tests.support.platform import person
 
 RULE_SETS = Path(facturx.__file__).parent / "xsd_and_schematron"
 EN_16931 = RULE_SETS / "facturx-en16931" / "FACTUR-X_EN16931.xslt"
@@ -43,11 +50,11 @@ def rule_set(stylesheet):
         yield broken
 
 
-async def xml_documents(house, registration):
+async def xml_documents(platform, registration):
     """The XML of each invoice and credit note of a registration."""
     path = f"/v1/registrations/{registration}/invoices"
-    listed = (await house.organizer.get(path)).json()["items"]
-    return [(await house.organizer.get(f"{path}/{item['id']}/xml")).content for item in listed]
+    listed = (await platform.organizer.get(path)).json()["items"]
+    return [(await platform.organizer.get(f"{path}/{item['id']}/xml")).content for item in listed]
 
 
 def values(xml, path):
@@ -63,23 +70,23 @@ async def documents_of_all_kinds(seller, buyers, rates):
     food = {"title": "food", "amount_minor": 3_000, "tax_percent": rates[1]}
     taxed = untaxed | {"tax_percent": rates[0], "tax_parts": [food]}
     documents = []
-    async with a_business(seller, categories=[taxed]) as (house, at_door):
-        registration, _ = await registered(house, at_door)
-        await invoiced(house, registration, buyers[0])
-        documents += await xml_documents(house, registration)
+    async with invoicing_platform(seller, categories=[taxed]) as (platform, at_door):
+        registration, _ = await register_buyer(platform, at_door)
+        await request_invoice(platform, registration, buyers[0])
+        documents += await xml_documents(platform, registration)
         for slug, category in {"taxed": taxed, "untaxed": untaxed}.items():
             changes = {"slug": slug, "categories": [category], "payment": {"transfer": BANK}}
-            event = await house.open_event(**changes, pools=[{"key": "main", "capacity": 20}])
+            event = await platform.open_event(**changes, pools=[{"key": "main", "capacity": 20}])
             for index, buyer in enumerate(buyers):
-                response = await house.register(event, person(f"Ada{index}", 2) | {"invoice": buyer})
+                response = await platform.register(event, person(f"Ada{index}", 2) | {"invoice": buyer})
                 registration = response.json()["registration"]["id"]
-                await paid(house, registration, 5_000)
-                await invoiced(house, registration, buyer | {"order": "PO 2"})
-                documents += await xml_documents(house, registration)
-                registration, _ = await registered(house, event, f"Bob{index}")
-                await paid(house, registration, 11_900)
-                await invoiced(house, registration, buyer)
-                documents += await xml_documents(house, registration)
+                await post_payment(platform, registration, 5_000)
+                await request_invoice(platform, registration, buyer | {"order": "PO 2"})
+                documents += await xml_documents(platform, registration)
+                registration, _ = await register_buyer(platform, event, f"Bob{index}")
+                await post_payment(platform, registration, 11_900)
+                await request_invoice(platform, registration, buyer)
+                documents += await xml_documents(platform, registration)
     type_codes = [values(xml, "ExchangedDocument/TypeCode")[0] for xml in documents]
     assert type_codes == ["380", *["380", "381", "380", "380"] * 2 * len(buyers)]
     return documents

@@ -35,7 +35,7 @@ def _handle(producer: Producer) -> ctypes.c_void_p:
     return ctypes.c_void_p.from_address(id(producer) + object.__basicsize__)
 
 
-def end_for_good(producer: Producer) -> None:
+def inject_fatal_error(producer: Producer) -> None:
     """Put an idempotent producer into the fatal error state."""
     _library.rd_kafka_test_fatal_error(_handle(producer), OUT_OF_ORDER_SEQUENCE_NUMBER, b"the test says so")
 

@@ -10,18 +10,18 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.house import QUICK, House, a_house
+from tests.support.platform import QUICK, Platform, running_platform
 from tests.support.serving import served_app
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 
-_OF_BROWSERS = ("payment", "events", "over_s", "typing_s", "reloads", "proxy")
+_BROWSER_OPTIONS = ("payment", "events", "over_s", "typing_s", "reloads", "proxy")
 
 
 @dataclass
-class Seen:
+class RecordedRequest:
     method: str
     path: str
     query: str
@@ -38,20 +38,20 @@ class Shop:
     `intercept` may return a status, body and headers to send instead. `rewrite_body` alters response bodies.
     """
 
-    house: House
+    platform: Platform
     url: str = ""
-    seen: list[Seen] = field(default_factory=list)
-    instead: Callable[[Seen], tuple[Any, ...] | None] = lambda _: None
-    bend: Callable[[bytes], bytes] | None = None
+    requests: list[RecordedRequest] = field(default_factory=list)
+    intercept: Callable[[RecordedRequest], tuple[Any, ...] | None] = lambda _: None
+    rewrite_body: Callable[[bytes], bytes] | None = None
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         headers = {name.decode(): value.decode() for name, value in scope["headers"]}
         query, address = scope["query_string"].decode(), scope["client"][0]
-        request = Seen(scope["method"], scope["path"], query, headers, address, time.monotonic())
+        request = RecordedRequest(scope["method"], scope["path"], query, headers, address, time.monotonic())
         if "authorization" in headers:
-            return await self.house.service.app(scope, receive, send)
-        self.seen.append(request)
-        if (response := self.instead(request)) is not None:
+            return await self.platform.service.app(scope, receive, send)
+        self.requests.append(request)
+        if (response := self.intercept(request)) is not None:
             await send({"type": "http.response.start", "status": response[0], "headers": response[2:]})
             return await send({"type": "http.response.body", "body": response[1]})
 
@@ -63,15 +63,17 @@ class Shop:
         async def send_rewritten(message: Any) -> None:
             if "headers" in message:
                 message["headers"] = [pair for pair in message["headers"] if pair[0] != b"content-length"]
-            await send(message | ({"body": self.bend(message["body"])} if "body" in message else {}))
+            await send(message | ({"body": self.rewrite_body(message["body"])} if "body" in message else {}))
 
-        if self.bend is not None:
+        if self.rewrite_body is not None:
             scope["headers"] = [pair for pair in scope["headers"] if pair[0] != b"accept-encoding"]
-        return await self.house.service.app(scope, record, send if self.bend is None else send_rewritten)
+        return await self.platform.service.app(
+            scope, record, send if self.rewrite_body is None else send_rewritten
+        )
 
     async def browse(self, people: int, event: str = "", **changes: Any) -> BrowserReport:
         """Let `people` browsers buy one ticket each, for this event or a new one."""
-        options = {"reloads": 0.0} | {name: changes.pop(name) for name in _OF_BROWSERS if name in changes}
+        options = {"reloads": 0.0} | {name: changes.pop(name) for name in _BROWSER_OPTIONS if name in changes}
         url = f"{self.url}/e/{event}" if event else self.url
         defaults = {
             "url": url,
@@ -81,14 +83,14 @@ class Shop:
             "mix": SINGLES_ONLY,
             "timeout_s": 120,
         }
-        load = LoadOptions(api_key=self.house.key, registrants=people, **defaults | changes)
+        load = LoadOptions(api_key=self.platform.key, registrants=people, **defaults | changes)
         return await execute(BrowserOptions(load=load, **options))
 
 
 @asynccontextmanager
-async def a_shop(settings: Any = QUICK) -> AsyncIterator[Shop]:
+async def served_shop(settings: Any = QUICK) -> AsyncIterator[Shop]:
     """A shop that is served on a loopback port."""
-    async with a_house(settings) as house:
-        shop = Shop(house)
+    async with running_platform(settings) as platform:
+        shop = Shop(platform)
         async with served_app(shop) as shop.url:
             yield shop

@@ -73,19 +73,19 @@ class FakeServer:
     next_seat: int = 1
     parties: Json = field(default_factory=dict)
     answers: Json = field(default_factory=dict)
-    later: Json = field(default_factory=dict)
-    asked: Counter[str] = field(default_factory=Counter)
+    deferred: Json = field(default_factory=dict)
+    fault_counters: Counter[str] = field(default_factory=Counter)
     connections: int = 0
     locales: set[str] = field(default_factory=set)
     listener: asyncio.Server | None = None
 
-    def nth(self, name: str) -> bool:
+    def triggers(self, name: str) -> bool:
         """Count an opportunity for the named fault, and return whether it occurs now."""
         n: int = getattr(self.faults, name)
         if not n:
             return False
-        self.asked[name] += 1
-        return self.asked[name] % n == 0
+        self.fault_counters[name] += 1
+        return self.fault_counters[name] % n == 0
 
     def capacity(self, pool: str) -> int:
         """A pool's capacity, as the decisions see it."""
@@ -120,10 +120,10 @@ class FakeServer:
         self.next_offset += 1
         if self.faults.offsets_fall:
             return 1_000_000 - self.next_offset
-        if self.nth("swap_offsets"):
+        if self.triggers("swap_offsets"):
             self.next_offset += 3
             return self.next_offset - 1
-        if self.faults.swap_offsets and self.asked["swap_offsets"] % self.faults.swap_offsets < 3:
+        if self.faults.swap_offsets and self.fault_counters["swap_offsets"] % self.faults.swap_offsets < 3:
             return self.next_offset - 2
         return self.next_offset
 
@@ -139,9 +139,9 @@ class FakeServer:
         if self.one_per_email and active and not self.faults.double_person:
             return self.refused("already_registered", offset)
         queue = self.strict and any(self.is_short(waiting.need, need) for waiting in self.waiting())
-        if self.nth("refuse_with_room"):
+        if self.triggers("refuse_with_room"):
             return self.refused("full", offset)
-        if (self.fits(need) and not queue) or self.nth("overtake"):
+        if (self.fits(need) and not queue) or self.triggers("overtake"):
             status = "confirmed"
         elif self.spec["waitlist"] is None or any(self.capacity(pool) < need[pool] for pool in need):
             return self.refused("full", offset)
@@ -151,14 +151,16 @@ class FakeServer:
             status = "waitlisted"
         seats = []
         for seat in body["seats"]:
-            number = self.next_seat - 1 if self.next_seat > 1 and self.nth("same_seat") else self.next_seat
+            number = (
+                self.next_seat - 1 if self.next_seat > 1 and self.triggers("same_seat") else self.next_seat
+            )
             seats.append({"number": number, "category": seat["category"], "status": "active"})
             self.next_seat += 1
         party = Party(f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need)
         response = self.accepted(party, offset)
-        if not self.nth("lose"):
+        if not self.triggers("lose"):
             self.parties[party.id] = party
-        if self.nth("swap_name"):
+        if self.triggers("swap_name"):
             party.name = "Somebody Else"
         return 201, response
 
@@ -209,7 +211,7 @@ class FakeServer:
         key, fingerprint = headers.get("idempotency-key", ""), json.dumps(body)
         if "contact" in body:
             self.locales.add(body["contact"]["locale"])
-        if key in self.answers and not (path.endswith("registrations") and self.nth("double_duplicate")):
+        if key in self.answers and not (path.endswith("registrations") and self.triggers("double_duplicate")):
             before, status, response = self.answers[key]
             if before != fingerprint and not self.faults.accept_other_body:
                 return 422, {"type": "urn:veltrix:problem:key_reused", "title": "key reused", "status": 422}
@@ -256,7 +258,7 @@ class FakeServer:
         if path.startswith("/v1/decisions/"):
             if self.faults.undecided_forever:
                 return 202, {"status": "undecided"}, {"Location": path}
-            return (*self.later[path], {})
+            return (*self.deferred[path], {})
         public = path.endswith(("/registrations", "/cancel")) or (method == "GET" and "export" not in path)
         if not public and headers.get("authorization") != f"Bearer {KEY}":
             return 401, {"title": "unauthorized", "status": 401}, {}
@@ -279,19 +281,19 @@ class FakeServer:
             ("unavailable", 503),
             ("error", 500),
         ):
-            if self.nth(name):
+            if self.triggers(name):
                 return status, {"title": name, "status": status}, {"Retry-After": "1"}
-        if self.nth("garbage"):
+        if self.triggers("garbage"):
             return 201, b"<html>", {}
         status, response = self.post(path, headers, json.loads(body))
-        if self.nth("undecided"):
-            location = f"/v1/decisions/d1{len(self.later)}"
-            self.later[location] = (200 if status == 201 else status, response)
+        if self.triggers("undecided"):
+            location = f"/v1/decisions/d1{len(self.deferred)}"
+            self.deferred[location] = (200 if status == 201 else status, response)
             return 202, {"status": "undecided", "location": location}, {"Location": location}
         return status, response, {}
 
 
-class Speaker(asyncio.Protocol):
+class HttpConnection(asyncio.Protocol):
     def __init__(self, server: FakeServer) -> None:
         self.server = server
         self.parser = httptools.HttpRequestParser(self)
@@ -319,7 +321,7 @@ class Speaker(asyncio.Protocol):
             self.transport.abort()
         if status <= 0:
             return
-        close = method == "POST" and self.server.nth("close_after")
+        close = method == "POST" and self.server.triggers("close_after")
         body = response if isinstance(response, bytes) else json.dumps(response).encode()
         head = f"HTTP/1.1 {status} X\r\nContent-Type: application/json\r\n"
         head += "".join(f"{name}: {value}\r\n" for name, value in extra.items())
@@ -349,7 +351,7 @@ async def serving(faults: Faults | None = None, **state):
     """The server on a free port: yields it and its base URL."""
     server = FakeServer(faults or Faults(), **state)
     listener = await asyncio.get_running_loop().create_server(
-        lambda: Speaker(server), "127.0.0.1", 0, backlog=1024
+        lambda: HttpConnection(server), "127.0.0.1", 0, backlog=1024
     )
     server.listener = listener
     port = listener.sockets[0].getsockname()[1]

@@ -63,8 +63,8 @@ async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
     expect("places", _names(places_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
-        spots = {seat.get("spot") for seat in places_of(order)} - {None}
-        expect("the number of reserved seats", len(spots), len(admitting) * shop.sale.admits)
+        seats = {seat.get("spot") for seat in places_of(order)} - {None}
+        expect("the number of reserved seats", len(seats), len(admitting) * shop.sale.admits)
         rows = {
             (seat.get("part_of", seat["number"]), seat["spot"].rpartition("/")[0])
             for seat in places_of(order)

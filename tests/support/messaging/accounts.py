@@ -14,11 +14,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from tests.support.console.browsing import a_console
-from tests.support.house import POLL_S, quick
-from tests.support.messaging.microsoft import Microsoft, a_microsoft
+from tests.support.console.browsing import running_console
+from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_endpoint
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.notification.stage import NoPoster
+from tests.support.platform import POLL_S, quick
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.spool import Spool
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
@@ -41,13 +41,13 @@ class Resolver:
 
 
 @dataclass
-class PostOffice:
-    house: Any
+class MailAccountHarness:
+    platform: Any
     sign_in: Any
     server: MailServer
     spool: Path
     resolver: Resolver
-    microsoft: Microsoft
+    microsoft: FakeTokenEndpoint
 
     @property
     def account(self) -> dict[str, Any]:
@@ -55,22 +55,22 @@ class PostOffice:
         return {"host": "127.0.0.1", "port": self.server.port, "sender": "box@pottery.example.org", **login}
 
     async def save(self, **changes: Any):
-        return await self.house.organizer.put("/v1/mail-account", json=self.account | changes)
+        return await self.platform.organizer.put("/v1/mail-account", json=self.account | changes)
 
     async def status(self) -> dict[str, Any]:
-        self.house.service.base.mail_states.invalidate("acme")
-        return (await self.house.organizer.get("/v1/mail-status")).json()
+        self.platform.service.base.mail_states.invalidate("acme")
+        return (await self.platform.organizer.get("/v1/mail-status")).json()
 
     async def invite(self, event: str, *addresses: str) -> None:
         body = {"addresses": "\n".join(addresses)}
-        (await self.house.organizer.post(f"/v1/events/{event}/invitations", json=body)).raise_for_status()
+        (await self.platform.organizer.post(f"/v1/events/{event}/invitations", json=body)).raise_for_status()
 
     async def until_invitations(self, event: str, **deliveries: int) -> dict[str, Any]:
         """Wait until the delivery counts equal `deliveries`, and return the list of invitations."""
         page: dict[str, Any] = {}
 
         async def is_reached() -> bool:
-            page.update((await self.house.organizer.get(f"/v1/events/{event}/invitations")).json())
+            page.update((await self.platform.organizer.get(f"/v1/events/{event}/invitations")).json())
             return {name: count for name, count in page["deliveries"].items() if count} == deliveries
 
         await until(is_reached)
@@ -93,7 +93,7 @@ async def until(condition) -> None:
 
 
 @asynccontextmanager
-async def a_post_office(
+async def mail_account_harness(
     directory: Path,
     networks: tuple[str, ...] = ("127.0.0.1/32",),
     tls: ssl.SSLContext | None = None,
@@ -104,29 +104,34 @@ async def a_post_office(
     resolver, spool = Resolver(), Spool(directory / "spool")
     sockets = GuardedSockets(networks, names=Names(resolver))
     async with AsyncExitStack() as stack:
-        microsoft = await stack.enter_async_context(a_microsoft())
+        microsoft = await stack.enter_async_context(running_token_endpoint())
         servers = AccountServers(
             sockets.connect, partial(MicrosoftTokens, microsoft.url, networks), tls or for_client
         )
         for part in (spool, sockets, servers):
             stack.push_async_callback(part.close)
-        console = a_console(quick(mail_leaves=False), mail_servers=servers, **changes)
-        house, _, sign_in = await stack.enter_async_context(console)
-        stores = house.service.base.stores
-        router = MailRouter(stores.mail_accounts, servers, house.notices)
+        console = running_console(quick(mail_leaves=False), mail_servers=servers, **changes)
+        platform, _, sign_in = await stack.enter_async_context(console)
+        stores = platform.service.base.stores
+        router = MailRouter(stores.mail_accounts, servers, platform.notices)
         service = NotificationService(
-            notices=house.notices,
-            queries=house.ledger,
-            feed=house.feed,
-            vault=house.vault,
+            notices=platform.notices,
+            queries=platform.ledger,
+            feed=platform.feed,
+            vault=platform.vault,
             mail=[spool],
-            clock=house.clock,
-            entropy=house.entropy,
+            clock=platform.clock,
+            entropy=platform.entropy,
             settings=NotificationConfig(
-                "http://house", "Acme <acme@example.org>", house.signer, 1, in_flight=2
+                "http://house", "Acme <acme@example.org>", platform.signer, 1, in_flight=2
             ),
             stores=NotificationStores(
-                house.notification_settings, house.notices, house.notices, NoPoster(), b"t" * 32, router
+                platform.notification_settings,
+                platform.notices,
+                platform.notices,
+                NoPoster(),
+                b"t" * 32,
+                router,
             ),
             brandings=stores.brandings,
         )
@@ -135,4 +140,4 @@ async def a_post_office(
         server = await stack.enter_async_context(
             serving(MailServer(tokens=microsoft.tokens), tls=for_server, login=True)
         )
-        yield PostOffice(house, sign_in, server, directory / "spool", resolver, microsoft)
+        yield MailAccountHarness(platform, sign_in, server, directory / "spool", resolver, microsoft)

@@ -20,13 +20,13 @@ def status_part(*groups: dict[str, str]) -> email.message.Message:
     return email.message_from_string(f"Content-Type: message/delivery-status\n\n{text}")
 
 
-def failed(status: str = "5.1.1", action: str = "failed", diagnostic: str = "") -> dict[str, str]:
+def recipient_status(status: str = "5.1.1", action: str = "failed", diagnostic: str = "") -> dict[str, str]:
     """Return the delivery status fields for one recipient."""
     group = {"Final-Recipient": "rfc822; ada@example.org", "Action": action, "Status": status}
     return group | ({"Diagnostic-Code": diagnostic} if diagnostic else {})
 
 
-def returned(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = True) -> MIMEBase:
+def returned_mail(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = True) -> MIMEBase:
     """Build the attachment that holds the bounced mail, or only its headers."""
     mail = MIMEText("Hello", "plain")
     mail["From"], mail["To"] = "no-reply@tickets.example", "ada@example.org"
@@ -38,7 +38,7 @@ def returned(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = T
     return headers
 
 
-def multipart(kind: str) -> MIMEMultipart:
+def empty_report(kind: str) -> MIMEMultipart:
     report = MIMEMultipart("report")
     report.set_param("report-type", kind)
     return report
@@ -46,22 +46,22 @@ def multipart(kind: str) -> MIMEMultipart:
 
 def dsn(*groups: dict[str, str], to: str = "no-reply@tickets.example", **options: Any) -> bytes:
     """Build a delivery status notification (a bounce)."""
-    report = multipart("delivery-status")
+    report = empty_report("delivery-status")
     report["From"], report["To"] = "MAILER-DAEMON@mx.example", to
     report["Subject"] = "Undelivered Mail Returned to Sender"
     report.attach(MIMEText("I am sorry to have to inform you …", "plain", "utf-8"))
     report.attach(status_part({"Reporting-MTA": "dns; mx.example"}, *groups))
     if options.get("back", True):
-        report.attach(returned(whole=options.get("whole", True)))
+        report.attach(returned_mail(whole=options.get("whole", True)))
     return report.as_bytes(policy=options.get("policy", email.policy.SMTP))
 
 
 def arf(kind: str = "abuse") -> bytes:
     """Build a complaint in the Abuse Reporting Format."""
-    report = multipart("feedback-report")
+    report = empty_report("feedback-report")
     report["To"] = "abuse@tickets.example"
     report.attach(MIMEText("This is an email abuse report", "plain"))
     fields = f"Feedback-Type: {kind}\nUser-Agent: Some/1\nVersion: 1\nOriginal-Mail-From: <x@y>\n"
     report.attach(email.message_from_string(f"Content-Type: message/feedback-report\n\n{fields}"))
-    report.attach(returned())
+    report.attach(returned_mail())
     return report.as_bytes()

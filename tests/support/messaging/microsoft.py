@@ -15,7 +15,7 @@ SECRET = "made~up+secret&"
 
 
 @dataclass
-class Microsoft:
+class FakeTokenEndpoint:
     """Issues OAuth tokens of realistic length. `tokens` lists the valid ones."""
 
     tokens: list[str] = field(default_factory=list)
@@ -43,8 +43,8 @@ class Microsoft:
 
 
 @asynccontextmanager
-async def a_microsoft() -> AsyncIterator[Microsoft]:
-    double = Microsoft()
+async def running_token_endpoint() -> AsyncIterator[FakeTokenEndpoint]:
+    double = FakeTokenEndpoint()
     async with await asyncio.start_server(double.respond, "127.0.0.1", 0) as server:
         double.url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         yield double

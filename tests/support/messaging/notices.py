@@ -11,7 +11,7 @@ ENDPOINT = "ep_" + "2" * 32
 MS = 1_900_000_000_000
 
 
-def a_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:
+def make_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:
     recipient = ENDPOINT if channel == WEBHOOK else "hash-of-an-address"
     return Notice(
         id=notice_id(0, seq, recipient, channel),

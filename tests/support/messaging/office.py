@@ -7,58 +7,58 @@ from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
-from tests.support.house import POLL_S, a_house, person
-from tests.support.notification.mails import opened
+from tests.support.notification.mails import parse_mail
+from tests.support.platform import POLL_S, person, running_platform
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 from veltrix.records.withheld_mails import WithheldMailStore
 
-WORDS = {
+MESSAGE_TEXTS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},
     "de": {"subject": "Neues: {{ title }}", "text": "Hallo {{ name }}, bitte eine Tasse mitbringen."},
 }
 NOW = {"when": "now"}
 
 
-class Office:
+class MessageHarness:
     """An event with a notification service that delivers to an in-memory mailbox."""
 
-    def __init__(self, house: Any, event: str) -> None:
-        self.house, self.event, self.mailbox = house, event, MemoryMailbox()
+    def __init__(self, platform: Any, event: str) -> None:
+        self.platform, self.event, self.mailbox = platform, event, MemoryMailbox()
         self.path = f"/v1/events/{event}/messages"
         self.notification = NotificationService(
-            notices=house.notices,
-            queries=house.ledger,
-            feed=house.feed,
-            vault=house.vault,
+            notices=platform.notices,
+            queries=platform.ledger,
+            feed=platform.feed,
+            vault=platform.vault,
             mail=[self.mailbox],
-            clock=house.clock,
-            entropy=house.entropy,
-            settings=NotificationConfig("http://house", "Acme <acme@example.org>", house.signer, 1),
-            withheld=WithheldMailStore(house.documents, house.signer, house.entropy),
+            clock=platform.clock,
+            entropy=platform.entropy,
+            settings=NotificationConfig("http://house", "Acme <acme@example.org>", platform.signer, 1),
+            withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
             stores=NotificationStores(
-                house.notification_settings, house.notices, house.notices, Any, b"t" * 32
+                platform.notification_settings, platform.notices, platform.notices, Any, b"t" * 32
             ),
         )
 
     async def register(self, name: str, **fields: Any) -> str:
         """Register somebody; returns the registration's id."""
-        response = await self.house.register(self.event, person(name, **fields))
+        response = await self.platform.register(self.event, person(name, **fields))
         return response.json()["registration"]["id"]
 
     async def write(self, status: int = 201, **body: Any) -> dict[str, Any]:
-        response = await self.house.organizer.post(self.path, json={"texts": WORDS, **body})
+        response = await self.platform.organizer.post(self.path, json={"texts": MESSAGE_TEXTS, **body})
         assert response.status_code == status, response.text
         return response.json()
 
-    async def ended(self, message: str, waiting: int = 0) -> dict[str, Any]:
+    async def wait_until_ended(self, message: str, waiting: int = 0) -> dict[str, Any]:
         """Return the message once it has ended and at most `waiting` mails are pending."""
         state: dict[str, Any] = {}
 
         async def has_ended() -> bool:
-            state.update((await self.house.organizer.get(f"{self.path}/{message}")).json())
+            state.update((await self.platform.organizer.get(f"{self.path}/{message}")).json())
             return bool(state["message"]["ended_at"]) and state["deliveries"]["waiting"] <= waiting
 
         await self.until(has_ended)
@@ -70,19 +70,19 @@ class Office:
             while not await condition():  # noqa: ASYNC110 - there is no event to await
                 await asyncio.sleep(POLL_S)
 
-    def told(self) -> dict[str, str]:
+    def received_texts(self) -> dict[str, str]:
         """Return the text of each delivered message, keyed by the local part of the address."""
-        mails = [(sent.recipient, opened(sent.content)) for sent in self.mailbox.sent.values()]
+        mails = [(sent.recipient, parse_mail(sent.content)) for sent in self.mailbox.sent.values()]
         messages = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
         assert len(dict(messages)) == len(messages), "nobody gets a message twice"
         return {to.partition("@")[0]: mail.text for to, mail in messages}
 
 
 @asynccontextmanager
-async def an_office(sending: bool = True, **changes: Any):
+async def message_harness(sending: bool = True, **changes: Any):
     """Yield a harness with an open event of capacity three."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**changes))
+    async with running_platform() as platform:
+        office = MessageHarness(platform, await platform.open_event(**changes))
         if sending:
             await office.notification.start()
         try:

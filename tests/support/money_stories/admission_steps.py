@@ -23,7 +23,9 @@ async def order_party(player: Player, choose: Chooser):
     buyer.purchase.invoice_requested = with_invoice
     query = urlencode({f"n.{key}": tickets.count(key) for key in tickets} | entry_time)
     page = await player.request(buyer, "GET", f"/e/{event.id}?{query}&step=details")
-    player.say(f"{buyer} orders {', '.join(tickets)}, to pay {method}{', with an invoice' * with_invoice}.")
+    player.narrate(
+        f"{buyer} orders {', '.join(tickets)}, to pay {method}{', with an invoice' * with_invoice}."
+    )
     body = {
         "contact": buyer.contact,
         "payment": method,
@@ -49,29 +51,29 @@ def _with_status(player: Player, status: str) -> list[Actor]:
 
 async def answer_application(player: Player, choose: Chooser):
     actor, decision = choose(_with_status(player, "applied")), "decline" if choose.chance(5) else "approve"
-    player.say(f"{actor} {decision}s the application.")
+    player.narrate(f"{actor} {decision}s the application.")
     await player.act(None, f"{actor.path}/{decision}", {})
 
 
 async def await_draw(player: Player, _choose: Chooser):
     require(player.transport.can_skip_time and _with_status(player, "entered"))
-    player.say("The draw takes place.")
+    player.narrate("The draw takes place.")
     player.transport.skip(timedelta(DRAW_DAYS, hours=1))
 
 
 async def add_seats(player: Player, _choose: Chooser):
     require(_with_status(player, "waitlisted"))
-    player.say("The organizer adds seats for the waitlist.")
+    player.narrate("The organizer adds seats for the waitlist.")
     await player.act(None, f"/v1/events/{player.events[0].id}", player.capacity_settings(99), "PATCH")
 
 
 async def pass_week(player: Player, _choose: Chooser):
     require(player.transport.can_skip_time)
-    player.say("A week passes.")
+    player.narrate("A week passes.")
     player.transport.skip(timedelta(7, hours=1))
 
 
 async def release_overdue(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if "overdue_since" in actor.registration.data)
-    player.say(f"{actor} releases the overdue reservation.")
+    player.narrate(f"{actor} releases the overdue reservation.")
     await player.act(None, f"{actor.path}/release", {})

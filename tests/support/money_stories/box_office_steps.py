@@ -24,7 +24,9 @@ async def sell_at_door(player: Player, choose: Chooser):
         {"category": key, "addons": [{"category": addon} for addon in addons]}
         for key, *addons in (ticket.split("+") for ticket in basket.split(", "))
     ]
-    player.say(f"{buyer} gets {basket} at the box office ({paid_by or 'reserved'}{', undone' * is_mistake}).")
+    player.narrate(
+        f"{buyer} gets {basket} at the box office ({paid_by or 'reserved'}{', undone' * is_mistake})."
+    )
     sale = await player.act(None, path, {"seats": seats, "paid_by": paid_by} | buyer.contact | _scan(player))
     if sale.ok and is_mistake:
         await player.act(None, f"{path}/{sale.json['registration']}/undo", _scan(player))
@@ -36,7 +38,7 @@ async def refund_at_door(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holders() if actor.registration.amount("paid"))
     seats = (await player.request(actor.person, "GET", actor.path)).json["registration"]["seats"]
     ticket = choose((seat for seat in seats if seat.get("ticket")), lambda seat: seat["category"])
-    player.say(f"{actor} returns a {ticket['category']} ticket at the box office.")
+    player.narrate(f"{actor} returns a {ticket['category']} ticket at the box office.")
     path = f"/v1/events/{actor.registration.event.id}/door-refunds"
     body = {"ticket": ticket["ticket"]} | _scan(player)
     preview, refund = (

@@ -13,9 +13,9 @@ from typing import TypeVar
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
-from tests.support.house import House, quick
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.stage import NoPoster
+from tests.support.platform import Platform, quick
 from veltrix.adapters.memory import MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -68,7 +68,7 @@ class ErrorLog(logging.Handler):
         self._errors.append(self.format(record))
 
 
-class InProcess:
+class InProcessTransport:
     """Registration, processing and notification on memory adapters. Mails have no attachments."""
 
     organizer = "acme"
@@ -83,7 +83,7 @@ class InProcess:
         self._duplicate_refunds = 0
         provider = adapter(self.provider.url)
         provider._http._transport.send = self.provider.send
-        self._house = house = House(
+        self._platform = platform = Platform(
             quick(base_url=BASE_URL),
             clock=clock,
             entropy=SeededEntropy(seed),
@@ -92,30 +92,32 @@ class InProcess:
         )
         self._mailbox, self._mails_read = MemoryMailbox(), 0
         self._notification = NotificationService(
-            notices=house.notices,
-            queries=house.ledger,
-            feed=house.feed,
-            vault=house.vault,
+            notices=platform.notices,
+            queries=platform.ledger,
+            feed=platform.feed,
+            vault=platform.vault,
             stores=NotificationStores(
-                house.notification_settings, house.notices, house.notices, NoPoster(), b"t" * 32
+                platform.notification_settings, platform.notices, platform.notices, NoPoster(), b"t" * 32
             ),
             mail=[self._mailbox],
             clock=clock,
-            entropy=house.entropy,
-            settings=NotificationConfig(BASE_URL, "Acme <acme@example.org>", house.signer, PARTITIONS),
+            entropy=platform.entropy,
+            settings=NotificationConfig(BASE_URL, "Acme <acme@example.org>", platform.signer, PARTITIONS),
         )
 
     async def start(self) -> None:
-        await self._house.decide()
-        await self._house.service.start()
+        await self._platform.decide()
+        await self._platform.service.start()
         await self._notification.start()
-        self.api_key = await self._house.new_key("read", "write", "door", "admin", organizer=self.organizer)
+        self.api_key = await self._platform.new_key(
+            "read", "write", "door", "admin", organizer=self.organizer
+        )
         await self.settle()
 
     async def stop(self) -> None:
         await self._notification.stop()
-        await self._house.service.stop()
-        await self._house.pause()
+        await self._platform.service.stop()
+        await self._platform.pause()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
         """Calls the application directly, because an HTTP client would cost more than most requests."""
@@ -134,7 +136,7 @@ class InProcess:
         }
         incoming, outgoing = asyncio.Queue(), asyncio.Queue()
         incoming.put_nowait({"type": "http.request", "body": body})
-        await self._house.service.app(scope, incoming.get, outgoing.put)
+        await self._platform.service.app(scope, incoming.get, outgoing.put)
         start, *parts = (outgoing.get_nowait() for _ in range(outgoing.qsize()))
         return Response(start["status"], b"".join(part.get("body", b"") for part in parts))
 
@@ -174,7 +176,7 @@ class InProcess:
         self._loop.now_s += duration.total_seconds()
 
     async def _activity(self) -> tuple[object, ...]:
-        log_ends = [await self._house.log.bounds(partition) for partition in range(PARTITIONS)]
+        log_ends = [await self._platform.log.bounds(partition) for partition in range(PARTITIONS)]
         # An open payment page is polled for as long as it is open.
         provider_changes = sum(request.method != "GET" for request in self.provider.asked)
         return log_ends, len(self._mailbox.tries), provider_changes
@@ -185,7 +187,7 @@ def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]]) -> T:
     loop = SimulatedLoop(Random(seed))
 
     async def main() -> T:
-        transport = InProcess(loop, seed)
+        transport = InProcessTransport(loop, seed)
         await transport.start()
         try:
             return await play(transport)

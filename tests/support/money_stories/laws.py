@@ -359,9 +359,9 @@ def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
 def places_have_one_ticket(player: Player) -> Violations:
     for event in (event for event in player.occurrences if not event.cancelled):
         orders = [entry for entry in player.snapshot.registrations if entry.event is event]
-        spots = [ticket.get("spot") for order in orders for ticket in order.tickets]
-        if "seats" in player.setup.venue and len(set(spots) - {None}) < len(spots):
-            yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {spots}")
+        seats = [ticket.get("spot") for order in orders for ticket in order.tickets]
+        if "seats" in player.setup.venue and len(set(seats) - {None}) < len(seats):
+            yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {seats}")
         booked = Counter(seat.get("slot") for order in orders for seat in order.seats)
         for slot in player.snapshot.slots.get(event, ()):
             count = booked[slot["key"]]

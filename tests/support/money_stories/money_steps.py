@@ -53,7 +53,7 @@ def _pay_page(player: Player, session: str, payer: Person) -> None:
 async def pay_online(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holders() if actor.registration.payable)
     hesitates = choose.chance(8)
-    player.say(f"{actor} {'opens the payment page' if hesitates else 'pays online'}.")
+    player.narrate(f"{actor} {'opens the payment page' if hesitates else 'pays online'}.")
     if session := await _open_page(player, actor):
         if hesitates:
             player.world.open_pages[session] = actor.person
@@ -64,7 +64,7 @@ async def pay_online(player: Player, choose: Chooser):
 async def pay_open_page(player: Player, choose: Chooser):
     session, payer = choose(player.world.open_pages.items(), lambda page: page[1])
     del player.world.open_pages[session]
-    player.say(f"{payer} pays on the page that they opened earlier.")
+    player.narrate(f"{payer} pays on the page that they opened earlier.")
     _pay_page(player, session, payer)
 
 
@@ -79,7 +79,7 @@ async def buy_parking(player: Player, choose: Chooser):
     purchase, payer = actor.purchase, actor.person
     require(purchase.parking_payer is None and not player.world.paid_by(payer))
     require(all(registration.amount("due") == 0 for registration in player.snapshot.of(purchase)))
-    player.say(f"{actor} adds a parking space, and pays online.")
+    player.narrate(f"{actor} adds a parking space, and pays online.")
     addon = {"seat": actor.registration.tickets[0]["number"], "category": "parking"}
     if (await player.act(payer, f"{actor.path}/addons", addon)).ok and (
         session := await _open_page(player, actor)
@@ -95,7 +95,7 @@ async def refund_card(player: Player, choose: Chooser):
     payments = (await player.read(f"{actor.path}/online-payments"))["items"]
     paid = [payment["id"] for payment in payments if payment["state"] == "paid"]
     payment = choose(paid, player.world.card_payer)
-    player.say(f"{actor} refunds 5.00 to {player.world.card_payer(payment)}'s card as a discount.")
+    player.narrate(f"{actor} refunds 5.00 to {player.world.card_payer(payment)}'s card as a discount.")
     body = {"payment": payment, "amount_minor": 500, "accept_less": True}
     return await _refund_part(player, actor, "refunds", body, 500)
 
@@ -131,7 +131,7 @@ async def fail_refund(player: Player, choose: Chooser):
         if refund.state not in ("failed", "canceled")
     ]
     person, refund, amount_minor = choose(refunds, lambda option: option[0])
-    player.say(f"The refund of {euros(amount_minor)} to {person}'s card fails.")
+    player.narrate(f"The refund of {euros(amount_minor)} to {person}'s card fails.")
     player.world.provider.settle_refund(refund.id, "failed")
 
 
@@ -143,7 +143,7 @@ async def handle_failed_refund(player: Player, choose: Chooser):
     if choose.chance(2):
         await _compensate(player, refund["payment"])
         return
-    player.say(f"The organizer retries the refund of {euros(refund['amount_minor'])}.")
+    player.narrate(f"The organizer retries the refund of {euros(refund['amount_minor'])}.")
     body = {"payment": refund["payment"], "amount_minor": refund["amount_minor"]}
     await player.act(None, f"/v1/registrations/{refund['registration']}/refunds", body)
 
@@ -152,7 +152,7 @@ async def _compensate(player: Player, payment: str) -> None:
     """The organizer pays out what the product lists as owed of a payment's failed refunds."""
     refunds = [refund for refund in player.snapshot.failed_refunds.values() if refund["payment"] == payment]
     payer, amount_minor = player.world.card_payer(payment), sum(refund["amount_minor"] for refund in refunds)
-    player.say(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
+    player.narrate(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
     path = f"/v1/events/{refunds[0]['event'].id}/online-payment-problems/{payment}/dismiss"
     if (await player.act(None, path, {"returned": True})).ok:
         player.world.compensations.append((payer, amount_minor))
@@ -184,7 +184,7 @@ async def pay_by_bank(player: Player, choose: Chooser):
     overlapping = choose.chance(4) or row in bank.incoming
     player.world.paid_for[reference] = registration.id
     account = "a shared" if shared else "their own"
-    player.say(
+    player.narrate(
         f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
     )
     await _import_transfer(player, registration.event.id, row, overlapping=overlapping)
@@ -204,7 +204,7 @@ async def pay_after_transfer(player: Player, choose: Chooser):
     require(amount_minor > 0)
     day, text = player.transport.now().date(), f"{reference} earlier tickets"
     player.world.paid_for[reference] = asked["id"]
-    player.say(
+    player.narrate(
         f"{payer} transfers {euros(amount_minor)} with the reference from before they passed tickets on."
     )
     row = BankTransfer(payer, "Kim", payer.accounts[1], day, amount_minor, text)
@@ -235,7 +235,7 @@ async def _record_question(player: Player, question: Json) -> None:
     if is_wrong or not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
         registration = player.world.paid_for[question["text"].rsplit(maxsplit=2)[0]]
         body = {"parts": [{"registration": registration, "amount_minor": question["amount_minor"]}]}
-    player.say(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
+    player.narrate(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
     await player.act(
         None, f"/v1/events/{question['event'].id}/payment-questions/{question['id']}/record", body
     )
@@ -247,7 +247,7 @@ async def enter_account(player: Player, choose: Chooser):
         for refund in player.snapshot.bank_refunds
     }
     actor = choose(actor for actor in (*player.holders(), *player.former_holders) if actor.purchase in owed)
-    player.say(f"{actor} enters their account for refunds.")
+    player.narrate(f"{actor} enters their account for refunds.")
     account = {"account_holder": actor.person.name, "iban": actor.person.accounts[0]}
     await player.act(actor.person, f"{actor.path}/refund-account", account, "PUT")
 
@@ -268,7 +268,7 @@ async def make_refund_file(player: Player, choose: Chooser):
 
 
 async def _make_file(player: Player, event: Event) -> RefundFile | None:
-    player.say(f"The organizer makes a refund file at {event}.")
+    player.narrate(f"The organizer makes a refund file at {event}.")
     response = await player.act(None, f"/v1/events/{event.id}/refund-files", {})
     if not response.ok:
         return None
@@ -279,7 +279,7 @@ async def _make_file(player: Player, event: Event) -> RefundFile | None:
 
 
 async def _upload_file(player: Player, file: RefundFile) -> None:
-    player.say(f"The organizer gives the file of {euros(file.amount_minor)} to the bank.")
+    player.narrate(f"The organizer gives the file of {euros(file.amount_minor)} to the bank.")
     if (download := await player.act(None, file.path, method="GET")).ok:
         file.transfers = player.world.bank.execute(download.content)
 
@@ -287,7 +287,7 @@ async def _upload_file(player: Player, file: RefundFile) -> None:
 async def _close_file(player: Player, file: RefundFile) -> None:
     """Mark the refund file as sent if the bank has executed it, and otherwise discard it."""
     player.world.refund_files.remove(file)
-    player.say(f"The organizer {'marks the file as sent' if file.transfers else 'discards the file'}.")
+    player.narrate(f"The organizer {'marks the file as sent' if file.transfers else 'discards the file'}.")
     await player.require(*(("POST", f"{file.path}/sent") if file.transfers else ("DELETE", file.path)))
 
 
@@ -312,7 +312,7 @@ async def pay_at_door(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if actor.registration.payable)
     registration, for_all = actor.registration, await _due_for_all_dates(player, actor)
     amount_minor = for_all or registration.payable
-    player.say(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
+    player.narrate(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
     body = {"registration": registration.id, "amount_minor": amount_minor, "all_dates": bool(for_all)}
     body["scan_id"] = f"scan-{len(player.lines):08d}"
     if (await player.act(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
@@ -332,7 +332,7 @@ async def record_payment(player: Player, choose: Chooser):
     how = choose(
         ["plain", "plain", "as a transfer", "as a transfer", "backdated", "backdated", "waiving the rest"]
     )
-    player.say(f"{actor} records {euros(amount_minor)}{' for all dates' * bool(for_all)} ({how}).")
+    player.narrate(f"{actor} records {euros(amount_minor)}{' for all dates' * bool(for_all)} ({how}).")
     path = f"{actor.path}{'/dates' * bool(for_all)}/payments"
     if (await player.act(None, path, {"amount_minor": amount_minor} | details[how])).ok:
         _note_cash(player, actor.registration, amount_minor)
@@ -347,7 +347,7 @@ async def undo_mistake(player: Player, choose: Chooser):
     view = await player.read(f"/v1/registrations/{payment.registration}")
     newest = (view["registration"].get("payment") or {}).get("money", [])[-1:]
     require(not any(money["reference"].startswith("bank ") for money in newest))
-    player.say(f"The organizer takes back the {euros(payment.amount_minor)} recorded by mistake.")
+    player.narrate(f"The organizer takes back the {euros(payment.amount_minor)} recorded by mistake.")
     body = {"amount_minor": -payment.amount_minor, "mistaken": True}
     if (await player.act(None, f"/v1/registrations/{payment.registration}/payments", body)).ok:
         world.cash.remove(payment)
@@ -367,7 +367,7 @@ async def refund_by_hand(player: Player, choose: Chooser):
 
 async def _hand_back(player: Player, actor: Actor) -> bool:
     amount_minor = actor.registration.refundable
-    player.say(f"{actor} refunds {euros(amount_minor)} by hand.")
+    player.narrate(f"{actor} refunds {euros(amount_minor)} by hand.")
     response = await player.act(None, f"{actor.path}/payments", {"amount_minor": -amount_minor})
     actor.purchase.handed_back_minor += amount_minor if response.ok else 0
     return response.ok
@@ -390,7 +390,9 @@ async def decide(player: Player, choose: Chooser):
 
 
 async def _decide(player: Player, actor: Actor, *, keep: bool, all_dates: bool = False) -> None:
-    player.say(f"{actor} decides to {'keep' if keep else 'refund'} the money{' of all dates' * all_dates}.")
+    player.narrate(
+        f"{actor} decides to {'keep' if keep else 'refund'} the money{' of all dates' * all_dates}."
+    )
     await player.act(None, f"{actor.path}{'/dates' * all_dates}/money-returns", {"keep": keep})
 
 
@@ -402,7 +404,7 @@ async def refund_percent(player: Player, choose: Chooser):
     )
     percent = choose([10, 33, 50])
     actor.purchase.parking_payer = None
-    player.say(f"{actor} refunds {percent} % of the price.")
+    player.narrate(f"{actor} refunds {percent} % of the price.")
     prices = [seat["price"]["amount_minor"] for seat in actor.registration.seats]
     asked_minor = sum(math.ceil(price * percent / 100) for price in prices)
     return await _refund_part(player, actor, "money-returns", {"percent": percent}, asked_minor)
@@ -415,7 +417,7 @@ async def cancel_day(player: Player, choose: Chooser):
     refund = not choose.chance(4)
     for actor in player.organizer():
         actor.purchase.parking_payer = None
-    player.say(f"The organizer cancels {day}{' with a refund' * refund}.")
+    player.narrate(f"The organizer cancels {day}{' with a refund' * refund}.")
     await player.act(None, f"{path}/days/{day}/cancel", {"refund": refund})
 
 
@@ -426,7 +428,7 @@ async def claim_refund(player: Player, choose: Chooser):
         for actor in player.holders()
         if actor.registration.event.cancelled and actor.registration.amount("paid")
     )
-    player.say(f"{actor} asks for the money on their page.")
+    player.narrate(f"{actor} asks for the money on their page.")
     await player.act(actor.person, f"/r/{actor.ref}/money-back")
 
 
@@ -445,7 +447,7 @@ async def ask_for_invoice(player: Player, choose: Chooser):
         }
 
     before = of_others()
-    player.say(f"{actor} asks for an invoice{' for their company' * for_company}.")
+    player.narrate(f"{actor} asks for an invoice{' for their company' * for_company}.")
     await player.act(
         person,
         f"{actor.path}/invoices",
@@ -468,7 +470,7 @@ async def wait(player: Player, choose: Chooser):
     """Advance time until holds for online payments, and sometimes for bank transfers, expire."""
     require(player.transport.can_skip_time)
     days = choose([2, 2, 15])
-    player.say(f"{days} days pass.")
+    player.narrate(f"{days} days pass.")
     player.transport.skip(timedelta(days, hours=1))
 
 
@@ -476,7 +478,7 @@ async def end_month(player: Player, choose: Chooser):
     require(player.transport.can_skip_time and len(player.months()) < 3)
     late_books, now = choose.chance(6), player.transport.now()
     player.transport.skip(next_month(now) + timedelta(2, hours=10) - now)
-    player.say(f"It is {player.transport.now().date()}.")
+    player.narrate(f"It is {player.transport.now().date()}.")
     if not late_books:
         await player.settle()
         await close_months(player, choose)
@@ -486,7 +488,7 @@ async def close_months(player: Player, _choose: Chooser):
     months = [month for month in player.months()[:-1] if month not in player.closed_months]
     require(months)
     for month in months:
-        player.say(f"The organizer makes the books of {month}.")
+        player.narrate(f"The organizer makes the books of {month}.")
         player.closed_months[month] = await player.make_books(month)
 
 
@@ -542,7 +544,7 @@ async def _settle_by_hand(player: Player) -> None:
         if registration.refundable:
             await _hand_back(player, actor)
         elif registration.payable:
-            player.say(f"{actor} records {euros(registration.payable)}.")
+            player.narrate(f"{actor} records {euros(registration.payable)}.")
             if (await player.act(None, f"{actor.path}/payments", {"amount_minor": registration.payable})).ok:
                 _note_cash(player, registration, registration.payable)
                 await player.observe()

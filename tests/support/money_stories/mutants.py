@@ -227,7 +227,7 @@ def planted(patch: Patch) -> Iterator[None]:
     """Give the one function that the patch changes its changed code, so that no new process is needed."""
     module = importlib.import_module(patch.module)
     source = inspect.getsource(module)
-    mutated = patch.planted_in(source)
+    mutated = patch.apply_to(source)
     (name,) = {name for name, _ in _functions(mutated) - _functions(source)}
     function = reduce(getattr, name.split("."), module)
     original, function.__code__ = function.__code__, _code_of(name, compile(mutated, module.__file__, "exec"))

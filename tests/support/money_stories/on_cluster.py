@@ -17,7 +17,7 @@ from email.utils import parseaddr
 import asyncpg
 import httpx
 
-from tests.payment_doubles.double import Asked, Double
+from tests.payment_doubles.double import Double, ProviderRequest
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.cluster.backlog import Backlog, claimed_jobs, read_backlog
 from tests.support.cluster.killing import Killer, Moment
@@ -51,7 +51,7 @@ class StripeAccounts(Double):
         self._accounts[account.secret] = account
         return account
 
-    def answer(self, asked: Asked):
+    def answer(self, asked: ProviderRequest):
         response = self._accounts[asked.secret].answer(asked)
         if asked.method != "GET":
             killing = self._killer.provider_has_acted(asked.port)
@@ -59,7 +59,7 @@ class StripeAccounts(Double):
         return response
 
 
-class Stage:
+class SharedCluster:
     """What the stories on a cluster share. `servers` has the process that got each organizer's last change,
     and so most likely runs the job that it started."""
 
@@ -75,11 +75,11 @@ class Stage:
         self._stripe = stripe
         self.servers: dict[str, Process] = {}
 
-    async def transport(self, organizer: str) -> OnCluster:
+    async def transport(self, organizer: str) -> ClusterTransport:
         scopes = [f"--scope={scope}" for scope in ("read", "write", "door", "admin")]
         code, out, err = await self.cluster.run("key", "create", "--organizer", organizer, *scopes, "--json")
         assert code == 0, err
-        return OnCluster(self, organizer, json.loads(out)["key"], self._stripe.open_account(organizer))
+        return ClusterTransport(self, organizer, json.loads(out)["key"], self._stripe.open_account(organizer))
 
     async def watch_jobs(self) -> None:
         seen = set[tuple[str, str]]()
@@ -92,7 +92,7 @@ class Stage:
 
 
 @asynccontextmanager
-async def open_stage(cluster: Cluster, killer: Killer) -> AsyncIterator[Stage]:
+async def open_shared_cluster(cluster: Cluster, killer: Killer) -> AsyncIterator[SharedCluster]:
     """Start the processes, and wait until all partitions have the newest rules."""
     async with AsyncExitStack() as stack:
         stripe = StripeAccounts(killer)
@@ -105,19 +105,19 @@ async def open_stage(cluster: Cluster, killer: Killer) -> AsyncIterator[Stage]:
         adopted = "SELECT count(*) FROM ledger.partitions WHERE rules_version = $1"
         while await database.fetchval(adopted, limits.NEWEST_RULES) < PARTITIONS:  # noqa: ASYNC110 - no signal
             await asyncio.sleep(POLL_S)
-        stage = Stage(cluster, killer, stripe, database, client)
+        stage = SharedCluster(cluster, killer, stripe, database, client)
         async with asyncio.TaskGroup() as group:
             group.create_task(stage.watch_jobs())
             yield stage
             killer.stop_killing()
 
 
-class OnCluster:
+class ClusterTransport:
     """One story's access to the cluster. Logged errors name no story, so the first to poll receives them."""
 
     can_skip_time = False
 
-    def __init__(self, stage: Stage, organizer: str, api_key: str, stripe: StripeDouble) -> None:
+    def __init__(self, stage: SharedCluster, organizer: str, api_key: str, stripe: StripeDouble) -> None:
         self._stage = stage
         self.organizer, self.api_key, self.provider = organizer, api_key, stripe
         self._idle = Backlog((), 0)

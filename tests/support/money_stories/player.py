@@ -159,7 +159,7 @@ class Player:
     def occurrences(self) -> list[Event]:
         return self.events[:OCCURRENCES]
 
-    def say(self, line: str) -> None:
+    def narrate(self, line: str) -> None:
         self.lines.append(line)
 
     def entry_time(self, choose: Callable[[Iterable[str]], str]) -> Json:
@@ -305,7 +305,7 @@ class Player:
     # Setting up
 
     async def set_up(self) -> None:
-        self.say(f"-- The organizer has an account at {self.world.provider.name.title()}.")
+        self.narrate(f"-- The organizer has an account at {self.world.provider.name.title()}.")
         await self.require("PUT", "/v1/payment-account", self.world.provider.account)
         await self.require("PUT", "/v1/invoice-details", SELLER)
         first = (await self.require("POST", "/v1/events", self._with_venue(self._event_body()))).json["id"]

@@ -48,7 +48,7 @@ async def return_ticket(player: Player, choose: Chooser):
             f'name="seat" value="{ticket["number"]}"',
         )
         option = choose((text for text in options if field in text), lambda _: "its option")
-    player.say(f"{actor} returns a {ticket['category']} ticket.")
+    player.narrate(f"{actor} returns a {ticket['category']} ticket.")
     if not (await player.act(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
     offset = pot_balance(player.snapshot.entries(before.holder), "disputed")
@@ -71,7 +71,7 @@ async def refund_day(player: Player, choose: Chooser):
     day = choose(day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"])
     impact = await player.read(f"{path}/days/{day}/impact")
     shown = impact["refund_minor"] + impact["slots_refund_minor"]
-    player.say(f"The organizer cancels {day}, and refunds {euros(shown)}.")
+    player.narrate(f"The organizer cancels {day}, and refunds {euros(shown)}.")
     response = await player.act(None, f"{path}/days/{day}/cancel", {"refund": True})
     return compare("cancelling a day", shown * response.ok, await _released(player))
 
@@ -81,7 +81,7 @@ async def cancel_course(player: Player, _choose: Chooser):
     require(player.setup.has_days and not event.cancelled and _retained(player))
     impact = await player.read(f"/v1/events/{event.id}/cancellation-impact")
     require(impact["from_day"])
-    player.say(f"The organizer cancels the course, and refunds it from {impact['from_day']} on.")
+    player.narrate(f"The organizer cancels the course, and refunds it from {impact['from_day']} on.")
     event.cancelled = (await player.require("POST", f"/v1/events/{event.id}/cancel")).ok
     await player.settle()
     shown = await _run_action(player, {"action": "return_money", "from_day": impact["from_day"]})
@@ -98,7 +98,9 @@ async def refund_everybody(player: Player, choose: Chooser):
     require(_retained(player))
     percent = choose([0, 25, 33])
     require(percent or not pot_balance(player.snapshot.entries(*player.world.people), "owed"))
-    player.say(f"The organizer refunds everybody {f'{percent} %' if percent else 'their cancelled tickets'}.")
+    player.narrate(
+        f"The organizer refunds everybody {f'{percent} %' if percent else 'their cancelled tickets'}."
+    )
     body = {"action": "return_part", "percent": percent} if percent else {"action": "return_money"}
     return compare(body["action"], await _run_action(player, body), await _released(player))
 
@@ -113,6 +115,6 @@ async def _run_action(player: Player, body: Json) -> int:
     report = await player.read(f"/v1/jobs/{job['id']}/report")
     skipped = [row["registration"] for row in report["items"] if row["result"] == "changed"]
     if skipped and "people" not in body:
-        player.say("The organizer repeats the action for the orders that changed after the preview.")
+        player.narrate("The organizer repeats the action for the orders that changed after the preview.")
         await _run_action(player, body | {"people": {"registrations": ",".join(skipped)}})
     return preview.get("give_back_minor", 0) + preview.get("unsent_minor", 0)

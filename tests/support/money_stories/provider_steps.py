@@ -11,13 +11,13 @@ from tests.support.money_stories.world import euros
 
 async def empty_balance(player: Player, _choose: Chooser):
     require(player.world.cards and player.world.provider.has_balance)
-    player.say("The balance at the provider is paid out.")
+    player.narrate("The balance at the provider is paid out.")
     player.world.provider.has_balance = False
 
 
 async def top_up(player: Player, _choose: Chooser):
     require(player.world.waiting_for_balance(*player.world.people))
-    player.say("The organizer tops up the balance.")
+    player.narrate("The organizer tops up the balance.")
     player.world.provider.top_up()
 
 
@@ -35,7 +35,7 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
     left_minor = world.provider.minor(payment) - world.provider.minor(payment, payment.refunded)
     amount_minor = left_minor // choose([1, 2, 4])
     require(amount_minor)
-    player.say(f"The organizer refunds {euros(amount_minor)} to {payer} in the dashboard.")
+    player.narrate(f"The organizer refunds {euros(amount_minor)} to {payer} in the dashboard.")
     world.provider.refund_in_dashboard(session, amount_minor)
     purchase.parking_payer = None
     due_minor = sum(registration.payable for registration in player.snapshot.of(purchase))
@@ -50,7 +50,7 @@ async def dispute(player: Player, choose: Chooser):
     undisputed = [card for card in world.cards.items() if card[0] not in world.disputes]
     session, payer = choose(undisputed, lambda card: card[1])
     payment = world.provider.payments[session]
-    player.say(f"{payer} disputes the payment of {euros(world.provider.minor(payment))}.")
+    player.narrate(f"{payer} disputes the payment of {euros(world.provider.minor(payment))}.")
     world.disputes[session] = len(payment.refunds)
     world.provider.dispute(session)
     payer.purchase.parking_payer = None
@@ -61,22 +61,22 @@ async def end_dispute(player: Player, choose: Chooser):
     world, payments = player.world, player.world.provider.payments
     session = choose((key for key in world.disputes if world.charged_back(payments[key])), world.cards.get)
     is_lost = payments[session].dispute_status != "lost" and choose.chance(2)
-    player.say(f"The organizer {'loses' if is_lost else 'wins'} {world.cards[session]}'s dispute.")
+    player.narrate(f"The organizer {'loses' if is_lost else 'wins'} {world.cards[session]}'s dispute.")
     (world.provider.lose_dispute if is_lost else world.provider.win_dispute)(session)
     world.cards[session].purchase.parking_payer = None
 
 
 async def pay_out(player: Player, _choose: Chooser):
     require(player.world.provider.balance > 0)
-    player.say("The provider pays out the balance.")
+    player.narrate("The provider pays out the balance.")
     player.world.provider.pay_out("EUR")
 
 
 async def charge_account_fee(player: Player, _choose: Chooser):
-    player.say("The provider charges 2.50 for the account.")
+    player.narrate("The provider charges 2.50 for the account.")
     player.world.provider.move("fee", player.world.provider.units(-250))
 
 
 async def sell_in_other_shop(player: Player, _choose: Chooser):
-    player.say("Another shop takes 12.00 on the same account.")
+    player.narrate("Another shop takes 12.00 on the same account.")
     player.world.provider.move("charge", *map(player.world.provider.units, (1200, 30)))

@@ -231,7 +231,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
             await _play_step(player, story, action, choose)
             if story.violations:
                 return story
-        player.say("-- The organizer settles everything.")
+        player.narrate("-- The organizer settles everything.")
         await money_steps.settle_everything(player, keep=seed % 2 == 0)
         story.violations = await _check(player)
         story.violations = story.violations or [entry async for entry in laws.sales_equal_money_kept(player)]

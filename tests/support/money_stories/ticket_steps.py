@@ -50,7 +50,7 @@ async def order(player: Player, choose: Chooser):
     if kind == "pass":
         body["answers"] = {"begin": True}  # before the time for a withdrawal is over
     extras = ", with an invoice" * with_invoice + ", with a code" * with_code
-    player.say(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
+    player.narrate(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
     if len(dates) > 1:
         await player.act(buyer, "/v1/bookings", body | {"dates": dates})
     else:
@@ -64,7 +64,7 @@ async def move_in(player: Player, choose: Chooser):
     buyer = player.world.add_person(player.world.unused_names()[0])
     buyer.purchase.paid_elsewhere = tuple(re.findall(r"\w+", basket))
     row = json.dumps({"contact": buyer.contact, "seats": _seats_of(basket)}).encode()
-    player.say(f"{buyer} is imported with {basket}, paid elsewhere.")
+    player.narrate(f"{buyer} is imported with {basket}, paid elsewhere.")
     await player.act(None, f"/v1/events/{player.events[0].id}/imports?arrangement=paid_elsewhere", row)
 
 
@@ -91,7 +91,7 @@ async def add_meal(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
     actor = _with_tickets(player, choose)
     ticket = _seat(choose, actor.registration.tickets)
-    player.say(f"{actor} adds a meal to a {ticket['category']} ticket.")
+    player.narrate(f"{actor} adds a meal to a {ticket['category']} ticket.")
     await player.act(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
 
 
@@ -99,7 +99,7 @@ async def add_ticket(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
     actor = choose(actor for actor in player.organizer() if actor.registration.tickets)
     body = {"category": "kid"} | player.entry_time(choose)
-    player.say(f"{actor} adds a kid ticket.")
+    player.narrate(f"{actor} adds a kid ticket.")
     await player.act(None, f"{actor.path}/seats", body)
 
 
@@ -109,7 +109,7 @@ async def change_ticket(player: Player, choose: Chooser):
     ticket = _seat(choose, actor.registration.tickets)
     category = choose(key for key in TICKETS if key != ticket["category"])
     released = _released(player, actor)
-    player.say(f"{actor} changes a {ticket['category']} ticket to {category}.")
+    player.narrate(f"{actor} changes a {ticket['category']} ticket to {category}.")
     await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
     if actor.person is None or actor.registration.amount("due"):
         return None
@@ -134,13 +134,13 @@ async def cancel(player: Player, choose: Chooser):
     actor = _with_tickets(player, choose)
     if len(actor.registration.seats) > 1 and not choose.chance(4):
         seat = _seat(choose, actor.registration.seats)
-        player.say(f"{actor} cancels a {seat['category']}.")
+        player.narrate(f"{actor} cancels a {seat['category']}.")
         await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
     elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.chance(4)):
-        player.say(f"{actor} cancels all dates.")
+        player.narrate(f"{actor} cancels all dates.")
         await player.act(actor.person, f"{actor.path}/dates/cancel")
     else:
-        player.say(f"{actor} cancels.")
+        player.narrate(f"{actor} cancels.")
         await player.act(actor.person, f"{actor.path}/cancel", {})
 
 
@@ -160,7 +160,7 @@ async def cancel_parking(player: Player, choose: Chooser):
     require(all(registration.amount("due") == 0 for registration in player.snapshot.of(actor.purchase)))
     others = [person for person in actor.purchase.people if person is not payer]
     before = player.world.refunded_to(*others)
-    player.say(f"{actor} cancels the parking space.")
+    player.narrate(f"{actor} cancels the parking space.")
     await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
     await player.observe()
     if (refunded := player.world.refunded_to(*others) - before) > 0:
@@ -173,7 +173,7 @@ async def cancel_event(player: Player, choose: Chooser):
     booked = {registration.event for registration in player.snapshot.registrations if registration.tickets}
     event = choose(event for event in player.occurrences if event in booked and not event.cancelled)
     refund_all = choose.chance(3)
-    player.say(f"The organizer cancels {event}{', and refunds everybody' * refund_all}.")
+    player.narrate(f"The organizer cancels {event}{', and refunds everybody' * refund_all}.")
     event.cancelled = (await player.act(None, f"/v1/events/{event.id}/cancel")).ok
     if event.cancelled and refund_all:
         await player.act(None, f"/v1/events/{event.id}/actions", {"action": "return_money", "at_once": True})
@@ -199,7 +199,7 @@ async def transfer(player: Player, choose: Chooser):
     new_holder = player.world.add_person(name, purchase)
     player.introduced = {registration.holder, new_holder}
     what = f"a {ticket['category']} ticket ({way})" if ticket else way
-    player.say(f"{actor} passes {what} on to {new_holder}.")
+    player.narrate(f"{actor} passes {what} on to {new_holder}.")
     body = {"contact": new_holder.contact}
     links = set(registration.holder.links)
     if way != "an offer":
@@ -235,7 +235,7 @@ async def rebook(player: Player, choose: Chooser):
     before = money_position(player.snapshot, actor.purchase)
     if actor.registration.event.cancelled:  # its money was refundable, and pays for a ticket again
         before = {name: before[name] for name in ("the refunds", "the amount paid")}
-    player.say(f"{actor} takes {target} instead.")
+    player.narrate(f"{actor} takes {target} instead.")
     await player.act(actor.person, f"{actor.path}/other-dates", {"event": target.id})
     return position_is_unchanged("rebooking", before, money_position(await player.observe(), actor.purchase))
 
@@ -253,20 +253,20 @@ async def book_visit(player: Player, choose: Chooser):
     require(actor.registration.data["status"] == "confirmed" and actor.registration.data["card"]["left"])
     event = choose(event for event in player.occurrences if not event.cancelled)
     body = {"event": event.id} | player.entry_time(choose)
-    player.say(f"{actor} books a visit at {event}.")
+    player.narrate(f"{actor} books a visit at {event}.")
     await player.act(actor.person, f"{actor.path}/visits", body)
 
 
 async def withdraw(player: Player, choose: Chooser):
     actor = _pass_holder(player, choose)
-    player.say(f"{actor} withdraws from the contract.")
+    player.narrate(f"{actor} withdraws from the contract.")
     await player.act(actor.person, f"{actor.path}/withdraw", {})
 
 
 async def change_address(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holders() if actor.registration.tickets)
     person, address = actor.person, _next_address(actor.person)
-    player.say(f"{actor} changes their e-mail address.")
+    player.narrate(f"{actor} changes their e-mail address.")
     if not (await player.act(person, f"{actor.path}/address", {"email": address})).ok:
         return
     await player.settle()
@@ -312,7 +312,9 @@ async def stranger_cancels(player: Player, choose: Chooser):
     require(
         registration.amount("paid") and not registration.amount("due") and not registration.event.cancelled
     )
-    player.say(f"A stranger with {person}'s link cancels at {registration.event}, and enters their account.")
+    player.narrate(
+        f"A stranger with {person}'s link cancels at {registration.event}, and enters their account."
+    )
     await player.act(person, f"{actor.path}/cancel", {})
     account = {"account_holder": person.name, "iban": STRANGER_IBAN}
     await player.act(person, f"{actor.path}/refund-account", account, "PUT")
@@ -324,7 +326,7 @@ async def _correct_address(
     player: Player, person: Person, registration: Registration, former_order: str = ""
 ) -> list[Violation] | None:
     world, links, address = player.world, list(person.links), _next_address(person)
-    player.say(f"The organizer corrects {person}'s mistyped address at {registration.event}.")
+    player.narrate(f"The organizer corrects {person}'s mistyped address at {registration.event}.")
     body = {"contact": {"email": address}}
     if former_order:
         body = {"former_holder": {"order": former_order, "email": address}}

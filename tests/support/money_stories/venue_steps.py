@@ -18,10 +18,10 @@ def _holder_and_ticket(player: Player, choose: Chooser) -> tuple[Actor, Json]:
 
 async def change_seat(player: Player, choose: Chooser):
     require("seats" in player.setup.venue)
-    (actor, ticket), spot = _holder_and_ticket(player, choose), f"/A/{choose(range(HALL_SEATS)) + 1}"
-    player.say(f"{actor} moves a {ticket['category']} ticket to seat {spot}.")
+    (actor, ticket), seat = _holder_and_ticket(player, choose), f"/A/{choose(range(HALL_SEATS)) + 1}"
+    player.narrate(f"{actor} moves a {ticket['category']} ticket to seat {seat}.")
     await player.act(
-        actor.person, f"{actor.path}/spots", {"seats": [{"seat": ticket["number"], "spot": spot}]}
+        actor.person, f"{actor.path}/spots", {"seats": [{"seat": ticket["number"], "spot": seat}]}
     )
 
 
@@ -29,7 +29,7 @@ async def change_entry_time(player: Player, choose: Chooser):
     require("slots" in player.setup.venue)
     actor, ticket = _holder_and_ticket(player, choose)
     slot = choose(slot for slot in SLOTS["entry"] if slot != ticket["slot"])
-    player.say(f"{actor} moves a {ticket['category']} ticket to {slot}.")
+    player.narrate(f"{actor} moves a {ticket['category']} ticket to {slot}.")
     body = {"seat": ticket["number"], "category": ticket["category"], "slot": slot}
     await player.act(actor.person, f"{actor.path}/move", body)
 
@@ -37,7 +37,7 @@ async def change_entry_time(player: Player, choose: Chooser):
 async def book_tour(player: Player, choose: Chooser):
     require("slots" in player.setup.venue and player.setup.kind != "pass")
     (actor, ticket), slot = _holder_and_ticket(player, choose), choose(SLOTS["tour"])
-    player.say(f"{actor} adds {slot} to a {ticket['category']} ticket.")
+    player.narrate(f"{actor} adds {slot} to a {ticket['category']} ticket.")
     await player.act(
         actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "tour", "slot": slot}
     )
@@ -50,7 +50,7 @@ async def cancel_slot(player: Player, choose: Chooser):
     slot = choose(seat["slot"] for seat in registration.seats if "slot" in seat)
     for purchase in player.world.purchases:
         purchase.parking_payer = None
-    player.say(f"The organizer cancels {slot} at {registration.event}.")
+    player.narrate(f"The organizer cancels {slot} at {registration.event}.")
     await player.act(None, f"/v1/events/{registration.event.id}/slots/cancel", {"slots": [slot]})
 
 
@@ -62,6 +62,6 @@ async def order_with_limited_code(player: Player, choose: Chooser):
     seats = [{"category": "std"} | player.entry_time(choose)] * count
     method = choose(["online", "transfer", "at_door"])
     buyer = player.world.add_person(name)
-    player.say(f"{buyer} orders {count} std with the limited code, to pay {method}.")
+    player.narrate(f"{buyer} orders {count} std with the limited code, to pay {method}.")
     body = {"contact": buyer.contact, "seats": seats, "payment": method, "access_code": LIMITED_CODE}
     await player.act(buyer, f"/v1/events/{player.events[0].id}/registrations", body)

@@ -34,7 +34,7 @@ _forks.set_forkserver_preload(["tests.support.moving.preloaded"])
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class CommandResult:
     """The result of a command. `changes` counts its writes, including one at which it was killed."""
 
     code: int
@@ -46,11 +46,11 @@ class _Countdown:
     """Ends the process before the change with this number; 0 only counts."""
 
     def __init__(self, at: int) -> None:
-        self.at, self.made = at, 0
+        self.at, self.count = at, 0
 
     def change(self) -> None:
-        self.made += 1
-        if self.made == self.at:
+        self.count += 1
+        if self.count == self.at:
             os._exit(137)
 
     def watch(self, event: str, arguments: tuple[Any, ...]) -> None:
@@ -69,7 +69,7 @@ class _Countdown:
         self.change()
         _sync(file)
 
-    def before(self, owner: Any, name: str) -> None:
+    def count_calls(self, owner: Any, name: str) -> None:
         """Count calls of this function as changes."""
         call = getattr(owner, name)
 
@@ -90,7 +90,7 @@ class _Countdown:
             *((LogCopy, "begin"), (LogCopy, "append"), (LogCopy, "end")),
             *((move, "record_log"), (Transaction, "__aexit__")),
         ):
-            self.before(owner, name)
+            self.count_calls(owner, name)
 
     def _statement(self, connection: sqlite3.Connection, statement: str) -> None:
         word = statement.lstrip()[:6].upper()
@@ -140,11 +140,11 @@ def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
     code = app.run()
     sys.stdout.flush()
     sys.stderr.flush()
-    os.write(descriptor, f"\nchanges {countdown.made}".encode())
+    os.write(descriptor, f"\nchanges {countdown.count}".encode())
     os._exit(code)
 
 
-def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> Ended:
+def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> CommandResult:
     """Run `veltrix ARGUMENTS`, and kill it before change number `die_at`."""
     output = home / "said"
     process = _forks.Process(target=_child, args=(tuple(map(str, arguments)), str(home), die_at, str(output)))
@@ -153,5 +153,5 @@ def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> Ended:
     text, _, changes = output.read_text("utf-8").rpartition("\nchanges ")
     assert process.exitcode is not None
     if process.exitcode == 137:
-        return Ended(KILLED, text, die_at)
-    return Ended(process.exitcode, text, int(changes))
+        return CommandResult(KILLED, text, die_at)
+    return CommandResult(process.exitcode, text, int(changes))

@@ -38,7 +38,7 @@ class Cluster:
         server: PostgresServer,
         etcd: str,
         partitions: int = 2,
-        more: str = "",
+        extra_toml: str = "",
         *,
         prepared: bool = True,
     ) -> Cluster:
@@ -70,7 +70,7 @@ endpoints = ["{etcd}"]
 prefix = "/{name}"
 [operations]
 port = 0
-{more}''')
+{extra_toml}''')
         cluster = cls(directory, file, load(file).config, server)
         if prepared:
             await prepare(cluster.config, {})
@@ -136,7 +136,9 @@ port = 0
 
 
 @asynccontextmanager
-async def clusters(directory: Path, kafka: str, server: PostgresServer, etcd: str) -> AsyncIterator[Cluster]:
+async def temporary_cluster(
+    directory: Path, kafka: str, server: PostgresServer, etcd: str
+) -> AsyncIterator[Cluster]:
     cluster = await Cluster.make(directory, kafka, server, etcd)
     try:
         yield cluster

@@ -69,7 +69,7 @@ class MailServer:
         self, server: SMTP, session: Session, envelope: Envelope, address: str, options: list[str]
     ) -> str:
         self.options = options
-        reply = await self._say("MAIL", server)
+        reply = await self._reply_to("MAIL", server)
         if reply.startswith("250"):
             envelope.mail_from = address
             envelope.mail_options.extend(options)
@@ -78,7 +78,7 @@ class MailServer:
     async def handle_RCPT(  # noqa: N802 - as above
         self, server: SMTP, session: Session, envelope: Envelope, address: str, options: list[str]
     ) -> str:
-        reply = await self._say("RCPT", server)
+        reply = await self._reply_to("RCPT", server)
         if reply.startswith("250"):
             envelope.rcpt_tos.append(address)
         return reply
@@ -86,7 +86,7 @@ class MailServer:
     async def handle_DATA(  # noqa: N802 - as above
         self, server: SMTP, session: Session, envelope: Envelope
     ) -> str:
-        reply = await self._say("DATA", server)
+        reply = await self._reply_to("DATA", server)
         if reply.startswith("250"):
             content = envelope.original_content
             assert content is not None
@@ -100,7 +100,7 @@ class MailServer:
             asyncio.get_running_loop().call_soon(transport_of(server).close)
         return reply
 
-    async def _say(self, step: str, server: SMTP) -> str:
+    async def _reply_to(self, step: str, server: SMTP) -> str:
         if self.hang == step:
             self.reached.set()
             await self.release.wait()

@@ -111,7 +111,7 @@ class ParsedMail:
     pictures: dict[str, bytes]
 
     @property
-    def seen(self) -> str:
+    def visible_text(self) -> str:
         return " ".join(" ".join(self._read().seen).split())
 
     def _read(self) -> _Reader:
@@ -158,7 +158,7 @@ class _Reader(HTMLParser):
 def rendered(data: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
     """Render a notice, and parse the resulting mail."""
     mail = (renderer or Renderer(SENDER, SIGNER, TEXTS)).mail(data)
-    return opened(mail.content)
+    return parse_mail(mail.content)
 
 
 def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, template: str = "") -> str:
@@ -170,7 +170,7 @@ def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, temp
     return rendered(data, renderer).text.strip()
 
 
-def opened(content: bytes) -> ParsedMail:
+def parse_mail(content: bytes) -> ParsedMail:
     """Parse a mail and its calendar attachment, asserting that both are well-formed."""
     message = email.message_from_bytes(content, policy=email.policy.default)
     assert isinstance(message, EmailMessage)

@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.support.engines import free_port, listens, unavailable
-from tests.support.house import POLL_S
 from tests.support.notification.mail_server import certificate
+from tests.support.platform import POLL_S
 
 DOMAIN = "club.example.org"
 PASSWORD = "grüß dich"
@@ -149,7 +149,7 @@ class MailHost:
 
 
 @contextmanager
-def a_mail_host(engines: Path) -> Iterator[MailHost]:
+def running_mail_host(engines: Path) -> Iterator[MailHost]:
     if not (engines / "stamps" / "mail-servers").exists():
         unavailable("mail: Postfix and Dovecot are missing (make engines unpacks them)")
     if os.geteuid() != 0:

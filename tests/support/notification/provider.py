@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.support.notification.stage import NoPoster, Stage, event_spec
+from tests.support.notification.stage import NoPoster, NotificationHarness, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
 from veltrix.adapters.smtp.answers import Answer, refusal
@@ -21,7 +21,7 @@ class Provider(MemoryMailbox):
         super().__init__()
         self.step, self.reply = step, reply
         self.notices = notices = MemoryNotices()
-        self.stage = Stage(notices=notices, mailbox=self)
+        self.stage = NotificationHarness(notices=notices, mailbox=self)
         stores = NotificationStores(MemoryNotificationSettings(), notices, notices, NoPoster(), b"t" * 32)
         self.processes = [self.stage.parts(stores, **changes) for _ in range(processes)]
         self.accepted_ms: list[int] = []
@@ -60,7 +60,9 @@ class Provider(MemoryMailbox):
         return any(target.state != "closed" for target in await self.notices.targets())
 
 
-async def a_provider(step: str, reply: Callable[[int], str], processes: int = 1, **changes: Any) -> Provider:
+async def create_mail_provider(
+    step: str, reply: Callable[[int], str], processes: int = 1, **changes: Any
+) -> Provider:
     provider = Provider(step, reply, processes, **changes)
     await provider.stage.begin()
     provider.event = await provider.stage.event(event_spec(pools=(PoolSpec("main", 1000),)))

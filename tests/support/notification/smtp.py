@@ -7,5 +7,5 @@ from veltrix.ports.notification.channel import Attempt, Mail, Sent
 ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
 
 
-def plain(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:
+def plain_mail(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:
     return Mail("ntc_" + "a" * 32, "no-reply@tickets.example", recipient, content)

@@ -96,7 +96,7 @@ def event_spec(**changes: Any) -> EventSpec:
 HOLDS = Holds(900)
 
 
-class Dice:
+class SeededRandomBytes:
     def __init__(self, seed: int = 7) -> None:
         self._random = random.Random(seed)
 
@@ -105,7 +105,7 @@ class Dice:
 
 
 @dataclass
-class Parts:
+class NotificationComponents:
     """The components of the notification service, for a test to step manually."""
 
     planner: Planner
@@ -152,7 +152,7 @@ def stores_of(notices: Any) -> NotificationStores:
 
 
 @dataclass
-class Stage:
+class NotificationHarness:
     """One partition, with all stores that the notification service reads and writes."""
 
     clock: ManualClock = field(default_factory=ManualClock)
@@ -165,7 +165,7 @@ class Stage:
     facts: list[NumberedFact] = field(default_factory=list)
     numbers: Any = field(default_factory=lambda: itertools.count(1))
 
-    async def begin(self) -> Stage:
+    async def begin(self) -> NotificationHarness:
         """Take ownership of the partition, and return self."""
         await self.ledger.take_over(0, TERM, "stage", LogIdentity("topic", 1, 0))
         return self
@@ -173,7 +173,7 @@ class Stage:
     async def now_ms(self) -> int:
         return self.clock.ms
 
-    def parts(self, stores: NotificationStores | None = None, **changes: Any) -> Parts:
+    def parts(self, stores: NotificationStores | None = None, **changes: Any) -> NotificationComponents:
         """Wire up components as `NotificationService` does. Each call simulates another process.
 
         Without `stores`, no circuit breaker or budget delays a notice. `changes` accepts `budget`, `hold`,
@@ -200,7 +200,7 @@ class Stage:
             self.notices,
             channels,
             SharedClock(self.clock, self.now_ms),
-            changes.get("entropy") or Dice(),
+            changes.get("entropy") or SeededRandomBytes(),
             metrics,
             throttle,
             PlanningHorizon(self.notices, self.ledger, stores, 1, self.clock),
@@ -225,7 +225,7 @@ class Stage:
             self.clock,
             endpoints=endpoints if breakers else None,
         )
-        return Parts(planner, fan_outs, dispatcher)
+        return NotificationComponents(planner, fan_outs, dispatcher)
 
     async def ask(
         self, body: Command, event: str = "", *, actor: Actor = Actor.ORGANIZER, identity: str = ""
@@ -287,16 +287,16 @@ class Stage:
         assert stored is not None
         return stored.event
 
-    async def of(self, registration: Registration) -> list[tuple[str, str, NoticeStatus]]:
+    async def notices_of(self, registration: Registration) -> list[tuple[str, str, NoticeStatus]]:
         """Return (kind, recipient, status) of a registration's notices, oldest first."""
         rows = await self.notices.of_registration(registration.id)
         return [(notice.kind, notice.recipient, status) for notice, status, _, _ in rows]
 
-    async def told(self, registration: Registration) -> list[tuple[str, str]]:
+    async def kinds_and_recipients(self, registration: Registration) -> list[tuple[str, str]]:
         """Return (kind, recipient) of a registration's notices, oldest first."""
-        return [(kind, recipient) for kind, recipient, _ in await self.of(registration)]
+        return [(kind, recipient) for kind, recipient, _ in await self.notices_of(registration)]
 
-    async def only(self, registration: Registration) -> tuple[Notice, NoticeStatus, int, str]:
+    async def only_notice(self, registration: Registration) -> tuple[Notice, NoticeStatus, int, str]:
         [row] = await self.notices.of_registration(registration.id)
         return row
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from tests.support.notification.stage import Parts, Stage, event_spec
+from tests.support.notification.stage import NotificationComponents, NotificationHarness, event_spec
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import PoolSpec
@@ -23,7 +23,7 @@ OK = Attempt(Sent.ACCEPTED, code=200)
 
 
 @dataclass
-class Poster:
+class ScriptedPoster:
     """A webhook client that records each request and returns the result of `answer`."""
 
     answer: Callable[[Post], Any]
@@ -39,22 +39,24 @@ class Poster:
 
 
 @dataclass
-class WebhookStage:
+class WebhookHarness:
     """A notification harness with webhook endpoints."""
 
-    stage: Stage
+    stage: NotificationHarness
     store: MemoryNotices
     notification_settings: MemoryNotificationSettings
-    poster: Poster
-    parts: Parts
+    poster: ScriptedPoster
+    parts: NotificationComponents
     event: str
     organizer: str
 
     @classmethod
-    async def build(cls, answer: Callable[[Post], Any], *endpoints: Endpoint, **changes: Any) -> WebhookStage:
+    async def build(
+        cls, answer: Callable[[Post], Any], *endpoints: Endpoint, **changes: Any
+    ) -> WebhookHarness:
         """Create a harness with an open event and the given endpoints."""
         store, notification_settings = MemoryNotices(), MemoryNotificationSettings()
-        stage = await Stage(notices=store).begin()
+        stage = await NotificationHarness(notices=store).begin()
         event = await stage.event(event_spec(pools=(PoolSpec("main", 1_000),)))
         organizer = stage.facts[0].fact.organizer
         for endpoint in endpoints:
@@ -63,7 +65,7 @@ class WebhookStage:
             await notification_settings.add_secret(
                 SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, sealed, 1)
             )
-        poster = Poster(answer)
+        poster = ScriptedPoster(answer)
         parts = stage.parts(
             stores=NotificationStores(notification_settings, store, store, poster, KEY), **changes
         )

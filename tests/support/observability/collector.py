@@ -16,11 +16,11 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True)
-class Received:
+class ReceivedSpan:
     """A span as the collector sees it; ids in hexadecimal, times in ns."""
 
     service: str
@@ -40,10 +40,10 @@ class Collector:
     """Stores received spans. `status` is the HTTP status for subsequent requests."""
 
     def __init__(self) -> None:
-        self.spans: list[Received] = []
+        self.spans: list[ReceivedSpan] = []
         self.status = 200
         self.url = ""
-        self._came = threading.Condition()
+        self._spans_arrived = threading.Condition()
 
     def take(self, request: ExportTraceServiceRequest) -> None:
         """Keep the spans of one request."""
@@ -54,24 +54,24 @@ class Collector:
             }
             for scope in resource.scope_spans:
                 spans += [_received(attributes["service.name"], span) for span in scope.spans]
-        with self._came:
+        with self._spans_arrived:
             self.spans += spans
-            self._came.notify_all()
+            self._spans_arrived.notify_all()
 
-    def until(self, condition: Callable[[Sequence[Received]], bool]) -> list[Received]:
+    def until(self, condition: Callable[[Sequence[ReceivedSpan]], bool]) -> list[ReceivedSpan]:
         """Wait until the spans satisfy the condition, and return them."""
-        deadline_s = time.monotonic() + PATIENCE_S
-        with self._came:
+        deadline_s = time.monotonic() + TIMEOUT_S
+        with self._spans_arrived:
             while not condition(self.spans):
                 left_s = deadline_s - time.monotonic()
                 names = sorted(f"{span.service} {span.name}" for span in self.spans)
                 assert left_s > 0, f"waited in vain; there are {names}"
-                self._came.wait(left_s)
+                self._spans_arrived.wait(left_s)
             return list(self.spans)
 
 
-def _received(service: str, span: Any) -> Received:
-    return Received(
+def _received(service: str, span: Any) -> ReceivedSpan:
+    return ReceivedSpan(
         service,
         span.name,
         span.trace_id.hex(),

@@ -31,7 +31,7 @@ def exposed() -> dict[str, frozenset[str]]:
     return known | {rule.record: frozenset(rule.labels) for rule in recordings()}
 
 
-def wrong(expr: str) -> Iterator[str]:
+def unknown_names(expr: str) -> Iterator[str]:
     """Yield a message for each unknown metric or label."""
     known = exposed()
     bare = _STRING.sub('""', expr)

@@ -22,7 +22,7 @@ import httpx
 from tests.payment_doubles.double import Refused
 from tests.payment_doubles.stripe import KEY, StripeDouble
 from tests.support.e2e.running import EVENT, key_of, person
-from tests.support.observability.asking import Prometheus, until
+from tests.support.observability.prometheus_server import Prometheus, until
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.config import Config
 from veltrix.jobs.runner import KIND, Job
@@ -41,7 +41,7 @@ ALERTS = {
 WITHIN_S = 300.0
 
 
-class TroubledStripe(StripeDouble):
+class FaultyStripe(StripeDouble):
     is_down = False
     refuses_refunds = False
 
@@ -62,10 +62,10 @@ class TroubledStripe(StripeDouble):
                 error.close()
 
 
-class TroubledShop:
+class FaultInjectingShop:
     """An organizer with an event that is paid at `stripe`, which must send its webhooks promptly."""
 
-    def __init__(self, url: str, key: str, stripe: TroubledStripe, organizer: str = "acme") -> None:
+    def __init__(self, url: str, key: str, stripe: FaultyStripe, organizer: str = "acme") -> None:
         self._stripe = stripe
         self._http = httpx.Client(base_url=url, timeout=60, trust_env=False)
         self._authorization = {"authorization": f"Bearer {key}"}
@@ -188,7 +188,7 @@ def seconds_until_alerts(prometheus: Prometheus, began_s: Mapping[str, float]) -
     def have_all_fired() -> bool:
         for trouble in began_s.keys() - fired_s.keys():
             waited_s = time.monotonic() - began_s[trouble]
-            if prometheus.ask(ALERTS[trouble]):
+            if prometheus.query(ALERTS[trouble]):
                 fired_s[trouble] = round(waited_s)
             else:
                 assert waited_s < WITHIN_S, f"no alert that {trouble}; these have fired: {fired_s}"

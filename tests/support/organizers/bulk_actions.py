@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.house import POLL_S, person
+from tests.support.platform import POLL_S, person
 
 PAID = {
     "pools": [{"key": "main", "capacity": 200}],
@@ -13,19 +13,19 @@ PAID = {
 }
 
 
-async def carried_out(house, job):
+async def run_bulk_job(platform, job):
     """Start a job, and return its final state and its report rows."""
     path = f"/v1/jobs/{job['id']}"
-    await house.organizer.post(f"{path}/begin")
+    await platform.organizer.post(f"{path}/begin")
     async with asyncio.timeout(30):
-        state = (await house.organizer.get(path)).json()
+        state = (await platform.organizer.get(path)).json()
         while state["ended_at"] is None:
             await asyncio.sleep(POLL_S)
-            state = (await house.organizer.get(path)).json()
-    return state, (await house.organizer.get(f"{path}/report")).json()["items"]
+            state = (await platform.organizer.get(path)).json()
+    return state, (await platform.organizer.get(f"{path}/report")).json()["items"]
 
 
-async def registered(house, event, *names):
+async def register_people(platform, event, *names):
     """Register each person, and return the ids by name."""
-    responses = [(await house.register(event, person(name))).json() for name in names]
+    responses = [(await platform.register(event, person(name))).json() for name in names]
     return {name: response["registration"]["id"] for name, response in zip(names, responses, strict=True)}

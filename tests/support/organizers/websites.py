@@ -3,7 +3,7 @@
 from tests.support.serving import served_app
 
 
-def a_website(script: str):
+def serve_website(script: str):
     """Serve a page that embeds `script` on a separate port."""
     page = f"<!doctype html><html lang=de><title>Club</title><body><p>Welcome</p>{script}"
 

@@ -12,7 +12,7 @@ from veltrix.payments.online.check.steps import Check, CheckRun
 NOTICE_URL = "https://tickets.example.org/payment-notices/some/acme"
 
 
-def a_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
+def make_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
     return Check(check_id, 0, round(time.time() * 1000), currency, notice_url, "https://tickets.example.org/")
 
 
@@ -34,7 +34,7 @@ async def replay(report):
         report["provider"], "test_1" if report["test"] else "live_1", "whsec_1", methods, test=report["test"]
     )
     account.books_secret = "access_1" if "GET /v2/balances/primary" in responses else ""
-    check = a_check(report["id"], report["currency"], report["notice_url"])
+    check = make_check(report["id"], report["currency"], report["notice_url"])
     check.started_ms = round(datetime.fromisoformat(report["started_at"]).timestamp() * 1000)
     check.webhooks = {f"{check.id}-refunded"} if states.get("test_webhook") == "passed" else set()
     run = CheckRun(provider, account, check, check.started_ms)

@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from tests.support.house import person
+from tests.support.platform import person
 
 CSV = {"content-type": "text/csv"}
 
 
 @dataclass
-class Desk:
+class EventPaymentsClient:
     """Sends the organizer's payment requests for one event."""
 
-    house: Any
+    platform: Any
     event: str
 
     async def send(self, *rows: str, query: str = "") -> dict[str, Any]:
@@ -23,7 +23,7 @@ class Desk:
             f"04.01.2031;{row};EUR\n" for row in rows
         )
         path = f"/v1/events/{self.event}/payments{query}"
-        response = await self.house.organizer.post(path, content=text.encode(), headers=CSV)
+        response = await self.platform.organizer.post(path, content=text.encode(), headers=CSV)
         assert response.status_code == 200, response.text
         return response.json()
 
@@ -31,21 +31,21 @@ class Desk:
         """Create a registration that is held until paid. Its e-mail address does not contain the name."""
         body = person("guest", payment="transfer")
         body["contact"] = {"name": name, "email": f"{len(name)}@example.org"}
-        return (await self.house.register(self.event, body)).json()["registration"]
+        return (await self.platform.register(self.event, body)).json()["registration"]
 
     async def questions(self) -> list[dict[str, Any]]:
         """Return the unmatched payments."""
-        response = await self.house.organizer.get(f"/v1/events/{self.event}/payment-questions")
+        response = await self.platform.organizer.get(f"/v1/events/{self.event}/payment-questions")
         return response.json()["items"]
 
     async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
         """Resolve an unmatched payment."""
         path = f"/v1/events/{self.event}/payment-questions/{question['id']}/{action}"
-        return await self.house.organizer.post(path, json=body)
+        return await self.platform.organizer.post(path, json=body)
 
     async def balance(self, registration: dict[str, Any]) -> tuple[str, int, int]:
         """Return the status, the amount paid and the amount due."""
-        current = (await self.house.organizer.get(f"/v1/registrations/{registration['id']}")).json()[
+        current = (await self.platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()[
             "registration"
         ]
         return current["status"], current["payment"]["paid_minor"], current["payment"]["due_minor"]
@@ -57,15 +57,15 @@ def statement(*rows: str) -> str:
 
 
 @dataclass
-class Treasurer:
+class StatementImporter:
     """Imports bank statements for all events, or with `event` for one."""
 
-    house: Any
+    platform: Any
     event: str = ""
 
     async def send(self, file: str | bytes, query: str = "") -> dict[str, Any]:
         path = f"/v1/events/{self.event}/payments" if self.event else "/v1/bank-statements"
-        response = await self.house.organizer.post(path + query, content=file, headers=CSV)
+        response = await self.platform.organizer.post(path + query, content=file, headers=CSV)
         assert response.status_code == 200, response.text
         return response.json()
 
@@ -75,13 +75,16 @@ class Treasurer:
         return [payment.get("reason", payment["result"]) for payment in payments]
 
     async def questions(self) -> list[dict[str, Any]]:
-        return (await self.house.organizer.get(self._questions)).json()["items"]
+        return (await self.platform.organizer.get(self._questions)).json()["items"]
 
     async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
-        return await self.house.organizer.post(f"{self._questions}/{question['id']}/{action}", json=body)
+        return await self.platform.organizer.post(f"{self._questions}/{question['id']}/{action}", json=body)
 
     async def paid(self, *registrations: dict[str, Any]) -> list[int]:
-        return [(await Desk(self.house, "").balance(registration))[1] for registration in registrations]
+        return [
+            (await EventPaymentsClient(self.platform, "").balance(registration))[1]
+            for registration in registrations
+        ]
 
     @property
     def _questions(self) -> str:

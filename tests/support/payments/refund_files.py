@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.support.payments.transfers import paid_by_transfer
+from tests.support.payments.transfers import order_by_transfer
 
 IBAN, OTHER = "DE89370400440532013000", "FR1420041010050500013M02606"
 STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
@@ -12,20 +12,20 @@ STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
 """
 
 
-class Office:
+class RefundFileClient:
     """Sends the organizer's payment and refund requests for one event."""
 
-    def __init__(self, house, event):
-        self.house = house
+    def __init__(self, platform, event):
+        self.platform = platform
         self.event = event
         self.path = f"/v1/events/{event}"
 
     async def paid(self, name, iban="", amount=2500):
         """Create a paid registration: through a bank statement if `iban` is given, otherwise manually."""
-        registration = await paid_by_transfer(self.house, self.event, name)
+        registration = await order_by_transfer(self.platform, self.event, name)
         if iban:
             text = STATEMENT.format(iban=iban, reference=registration["payment"]["reference"])
-            response = await self.house.organizer.post(
+            response = await self.platform.organizer.post(
                 f"{self.path}/payments", content=text.encode(), headers={"content-type": "text/csv"}
             )
             assert response.json()["summary"]["recorded"] == 1, response.text
@@ -36,13 +36,13 @@ class Office:
     async def pay(self, registration, amount):
         """Record a payment by hand."""
         path = f"/v1/registrations/{registration['id']}/payments"
-        assert (await self.house.organizer.post(path, json={"amount_minor": amount})).is_success
+        assert (await self.platform.organizer.post(path, json={"amount_minor": amount})).is_success
 
     async def cancel(self, *registrations):
         """Cancel registrations, and leave open what is refunded."""
         for registration in registrations:
             assert (
-                await self.house.organizer.post(f"/v1/registrations/{registration['id']}/cancel")
+                await self.platform.organizer.post(f"/v1/registrations/{registration['id']}/cancel")
             ).is_success
 
     async def refund(self, *registrations):
@@ -53,28 +53,30 @@ class Office:
 
     async def waive_fee(self, registration):
         path = f"/v1/registrations/{registration['id']}/money-returns"
-        assert (await self.house.organizer.post(path, json={})).is_success
+        assert (await self.platform.organizer.post(path, json={})).is_success
 
     async def import_transfer(self, registration, iban, euros, payer="Ada Löwe"):
         """Import a bank statement with one payment."""
         row = f"2031-01-02,{euros}.00,{payer},{iban},{registration['payment']['reference']}"
         statement = f"{STATEMENT.splitlines()[0]}\n{row}\n".encode()
-        response = await self.house.organizer.post(
+        response = await self.platform.organizer.post(
             f"{self.path}/payments", content=statement, headers={"content-type": "text/csv"}
         )
         if not response.json()["summary"]["recorded"]:
-            (question,) = (await self.house.organizer.get(f"{self.path}/payment-questions")).json()["items"]
+            (question,) = (await self.platform.organizer.get(f"{self.path}/payment-questions")).json()[
+                "items"
+            ]
             parts = [{"registration": registration["id"], "amount_minor": euros * 100}]
             path = f"{self.path}/payment-questions/{question['id']}/record"
-            response = await self.house.organizer.post(path, json={"parts": parts})
+            response = await self.platform.organizer.post(path, json={"parts": parts})
         assert response.is_success, response.text
 
     async def refunds(self):
-        return (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
+        return (await self.platform.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
 
     async def transfers(self, file):
         """Return IBAN and amount of each bank transfer in a file."""
-        response = await self.house.organizer.get(f"{self.path}/refund-files/{file['id']}")
+        response = await self.platform.organizer.get(f"{self.path}/refund-files/{file['id']}")
         assert response.status_code == 200, response.text
         return [
             (iban, amount)
@@ -83,7 +85,7 @@ class Office:
 
     async def owed(self):
         """Name, amount, account and file of everybody who is owed money."""
-        items = (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
+        items = (await self.platform.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
         return [
             (refund["name"], refund["amount_minor"], (refund["account"] or {}).get("iban"), refund["file"])
             for refund in items
@@ -91,9 +93,9 @@ class Office:
 
     async def make(self):
         """Create a refund file."""
-        return (await self.house.organizer.post(f"{self.path}/refund-files")).json()
+        return (await self.platform.organizer.post(f"{self.path}/refund-files")).json()
 
     async def due(self, registration):
         """Return the amount due."""
-        body = (await self.house.organizer.get(f"/v1/registrations/{registration['id']}")).json()
+        body = (await self.platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()
         return body["registration"]["payment"]["due_minor"]

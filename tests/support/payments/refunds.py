@@ -1,28 +1,28 @@
 """Helpers that make online payments and wait for their refunds."""
 
-from tests.support.house import strong_key
 from tests.support.payments.shop import (
-    begun,
-    bought,
-    came,
+    create_held_order,
     eventually,
-    noticed,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_status,
 )
+from tests.support.platform import strong_key
 
 STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
-async def paid(house, provider, event, *order_args):
+async def buy_online(platform, provider, event, *order_args):
     """Order and pay. Return the registration id, its link and the payment id."""
-    registration, link = await bought(house, event, *order_args)
-    payment = await begun(house, link)
+    registration, link = await create_held_order(platform, event, *order_args)
+    payment = await start_online_payment(platform, link)
     provider.pay(payment["id"])
-    await noticed(house, payment["id"])
-    await came(house, registration, "confirmed")
+    await send_payment_webhook(platform, payment["id"])
+    await wait_for_status(platform, registration, "confirmed")
     return registration, link, payment["id"]
 
 
-async def gone_back(provider, payment, minor):
+async def wait_for_refund(provider, payment, minor):
     """Wait until the provider has refunded this amount."""
 
     async def is_refunded():
@@ -34,32 +34,32 @@ async def gone_back(provider, payment, minor):
     await eventually(is_refunded)
 
 
-async def refund_recorded(house, provider, payment, minor):
+async def wait_for_recorded_refund(platform, provider, payment, minor):
     """Wait until the provider has refunded the amount and the platform has recorded it."""
-    await gone_back(provider, payment, minor)
+    await wait_for_refund(provider, payment, minor)
 
     async def is_recorded():
-        record = await house.service.features.online_payments.records.get("acme", payment)
+        record = await platform.service.features.online_payments.records.get("acme", payment)
         return all(refund.state != "requested" for refund in record.value.refunds)
 
     await eventually(is_recorded)
 
 
-async def give_back(house, link, seat=None):
-    return await house.public.post(
+async def cancel_as_attendee(platform, link, seat=None):
+    return await platform.public.post(
         f"/v1/registrations/{link}/cancel",
         json={} if seat is None else {"seat": seat},
         headers={"idempotency-key": strong_key()},
     )
 
 
-async def failed(house, provider, event, payment):
+async def fail_first_refund(platform, provider, event, payment):
     """Fail a payment's first refund, and return its entry in the list of payment problems."""
     provider.fail_refund(next(iter(provider.page_of(payment).refunds)))
-    await noticed(house, payment)
+    await send_payment_webhook(platform, payment)
 
     async def listed():
-        return (await house.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()["items"]
+        return (await platform.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()["items"]
 
     (problem,) = await eventually(listed)
     return problem

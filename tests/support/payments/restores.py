@@ -12,11 +12,11 @@ from itertools import count
 
 from tests.payment_doubles import mollie, stripe
 from tests.support.console.browsing import signed_in
-from tests.support.house import House, quick, strong_key
 from tests.support.money_stories.in_process import BASE_URL, SeededEntropy, VirtualClock
 from tests.support.money_stories.snapshot import Books
-from tests.support.payments.refunds import give_back
-from tests.support.payments.shop import TERMS, begun, bought
+from tests.support.payments.refunds import cancel_as_attendee
+from tests.support.payments.shop import TERMS, create_held_order, start_online_payment
+from tests.support.platform import Platform, quick, strong_key
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -66,13 +66,13 @@ class RestoredShop:
         self.double, self.provider = double(listening=False, now_s=self.clock.now_s), provider
         self._doubles = [self.double]
         self._adapter = adapter(self.double.url)
-        self._adapter._http._transport.send = self._ask
+        self._adapter._http._transport.send = self._send_to_provider
         self._rules_version, self._entropy = rules_version, SeededEntropy(1)
         self.reachable, self.event, self._members = True, "", MemoryMembers()
-        self.house = self._new_house()
+        self.platform = self._new_platform()
 
-    def _new_house(self):
-        return House(
+    def _new_platform(self):
+        return Platform(
             quick(base_url=BASE_URL),
             rules_version=self._rules_version,
             clock=self.clock,
@@ -82,7 +82,7 @@ class RestoredShop:
             console=ConsolePorts(self._members, None),
         )
 
-    async def _ask(self, method, url, headers, body):
+    async def _send_to_provider(self, method, url, headers, body):
         if not self.reachable:
             raise Unavailable(f"{self.provider.title()} cannot be reached")
         owners = (double for double in self._doubles if headers["authorization"] == f"Bearer {double.secret}")
@@ -103,7 +103,9 @@ class RestoredShop:
         return previous
 
     async def save_account(self, **changes):
-        response = await self.house.organizer.put("/v1/payment-account", json=self.double.account | changes)
+        response = await self.platform.organizer.put(
+            "/v1/payment-account", json=self.double.account | changes
+        )
         assert response.status_code == 200, response.text
         return response.json()
 
@@ -112,21 +114,21 @@ class RestoredShop:
         await self.settle()
 
     async def start(self):
-        house = self.house
-        await house.decide()
-        await house.service.start()
-        house.organizer = house.client(await house.new_key("read", "write", "admin"))
+        platform = self.platform
+        await platform.decide()
+        await platform.service.start()
+        platform.organizer = platform.client(await platform.new_key("read", "write", "admin"))
         await self.settle()
 
     async def stop(self):
-        await self.house.service.stop()
-        await self.house.pause()
+        await self.platform.service.stop()
+        await self.platform.pause()
 
     async def settle(self):
         """Deliver the provider's webhooks, and let the workers work."""
         notices, self.double.notices = self.double.notices, []
         for _, headers, body in notices:
-            await self.house.public.post(
+            await self.platform.public.post(
                 f"/payment-notices/{self.provider}/acme", content=body, headers=headers
             )
         await asyncio.sleep(SETTLED_S)
@@ -140,16 +142,18 @@ class RestoredShop:
 
     async def start_again(self):
         """Start new services on what the stopped ones have stored."""
-        self._replace_house(self._copy(EVERYTHING))
+        self._replace_platform(self._copy(EVERYTHING))
         await self.start()
 
     async def restore(self, backup=None, parts=EVERYTHING, *, pauses=False) -> RestoreReport:
         """Stop, put back these parts of a backup, and run the steps of `veltrix restore`."""
         await self.stop()
-        self._replace_house(self._copy(EVERYTHING) | {name: (backup or {})[name] for name in parts if backup})
-        house, report, self.double.notices = self.house, RestoreReport(), []
-        coordinator, asked = MemoryCoordinator(house._cluster), len(self.double.asked)
-        stores = house.log, house.ledger, house.notices, house.vault, coordinator, MemoryFeed()
+        self._replace_platform(
+            self._copy(EVERYTHING) | {name: (backup or {})[name] for name in parts if backup}
+        )
+        platform, report, self.double.notices = self.platform, RestoreReport(), []
+        coordinator, asked = MemoryCoordinator(platform._cluster), len(self.double.asked)
+        stores = platform.log, platform.ledger, platform.notices, platform.vault, coordinator, MemoryFeed()
         steps = [*STEPS, partial(pause_events, all_sales=False)] if pauses else STEPS
         await run_steps(
             Stores(*stores, no_published_facts, self.clock), self._session, report, lambda *_: None, steps
@@ -158,7 +162,7 @@ class RestoredShop:
         return report
 
     def _session(self, log, queries, vault, replies, progress):
-        base = self.house.service.base
+        base = self.platform.service.base
         externals = Externals(
             ports=replace(base.ports, replies=replies),
             signer=base.signer,
@@ -174,19 +178,19 @@ class RestoredShop:
 
     def _copy(self, parts):
         shared = {id(self.clock): self.clock, id(asyncio.get_running_loop()): asyncio.get_running_loop()}
-        return {name: deepcopy(vars(getattr(self.house, name)), dict(shared)) for name in parts}
+        return {name: deepcopy(vars(getattr(self.platform, name)), dict(shared)) for name in parts}
 
-    def _replace_house(self, state):
-        cluster, self.house = self.house._cluster, self._new_house()
-        self.house._cluster = cluster
+    def _replace_platform(self, state):
+        cluster, self.platform = self.platform._cluster, self._new_platform()
+        self.platform._cluster = cluster
         for name, attributes in state.items():
-            vars(getattr(self.house, name)).update(attributes)
+            vars(getattr(self.platform, name)).update(attributes)
 
     async def order(self, name, seats=1):
-        return Buyer(*await bought(self.house, self.event, name, seats))
+        return Buyer(*await create_held_order(self.platform, self.event, name, seats))
 
     async def check_out(self, buyer):
-        payment = await begun(self.house, buyer.link)
+        payment = await start_online_payment(self.platform, buyer.link)
         buyer.payment, buyer.page = payment["id"], payment["url"].rpartition("/")[2]
         return buyer
 
@@ -201,7 +205,7 @@ class RestoredShop:
     async def cancel(self, buyer, *, last_seat=False):
         seats = (await self.get(f"/v1/registrations/{buyer.id}"))["registration"]["seats"]
         seat = seats[-1]["number"] if last_seat else None
-        assert (await give_back(self.house, buyer.link, seat)).status_code == 200
+        assert (await cancel_as_attendee(self.platform, buyer.link, seat)).status_code == 200
         await self.settle()
 
     async def refund(self, buyer, amount_minor):
@@ -211,18 +215,20 @@ class RestoredShop:
         await self.settle()
 
     async def post(self, path, **body):
-        response = await self.house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+        response = await self.platform.organizer.post(
+            path, json=body, headers={"idempotency-key": strong_key()}
+        )
         assert response.status_code == 200, response.text
         return response.json()
 
     async def get(self, path):
-        response = await self.house.organizer.get(path)
+        response = await self.platform.organizer.get(path)
         assert response.status_code == 200, response.text
         return response.json()
 
     async def console(self, path=""):
         """Return the text of a page of the event, as its owner sees it."""
-        owner = await signed_in(self.house, self._members)
+        owner = await signed_in(self.platform, self._members)
         return await owner.open(f"/console/events/{self.event}{path}")
 
     async def balance(self, buyer):
@@ -243,10 +249,10 @@ class RestoredShop:
 
     async def books(self, month):
         body, headers = {"month": month, "files": False}, {"idempotency-key": strong_key()}
-        job = (await self.house.organizer.post("/v1/invoice-books", json=body, headers=headers)).json()
+        job = (await self.platform.organizer.post("/v1/invoice-books", json=body, headers=headers)).json()
         await self.settle()
         path = f"/v1/jobs/{job['id']}"
-        return Books(await self.get(path), (await self.house.organizer.get(f"{path}/file")).content)
+        return Books(await self.get(path), (await self.platform.organizer.get(f"{path}/file")).content)
 
     async def tasks(self):
         return {task["kind"] for task in (await self.get("/v1/tasks"))["tasks"]}
@@ -263,17 +269,17 @@ class RestoredShop:
         return await self.post(f"/v1/unaccounted-payments/{item['id']}/settle", action=action, **body)
 
     async def differences(self):
-        lines = (await self.house.organizer.get("/v1/payment-comparison")).text.splitlines()
+        lines = (await self.platform.organizer.get("/v1/payment-comparison")).text.splitlines()
         return [item["difference"] for line in lines for item in json.loads(line)["differences"]]
 
 
 @asynccontextmanager
-async def a_restored_shop(provider="stripe", rules_version=NEWEST_RULES, **event):
+async def restorable_shop(provider="stripe", rules_version=NEWEST_RULES, **event):
     shop = RestoredShop(provider, rules_version)
     await shop.start()
     try:
         await shop.save_account()
-        shop.event = await shop.house.open_event(**EVENT | event)
+        shop.event = await shop.platform.open_event(**EVENT | event)
         yield shop
     finally:
         await shop.stop()

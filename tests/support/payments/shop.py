@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import asynccontextmanager
 
-from tests.support.house import POLL_S, a_house, person, strong_key
+from tests.support.platform import POLL_S, person, running_platform, strong_key
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -11,36 +11,36 @@ TERMS = {"payment": {"online": {"minutes": 30}}}
 
 
 @asynccontextmanager
-async def a_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
+async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
     """Yield a platform, its simulated provider, and an event that accepts online payments."""
     provider = SimulatedProvider()
-    async with a_house(
+    async with running_platform(
         payment_providers={"stripe": provider}, partitions=partitions, rules_version=rules_version
-    ) as house:
-        await house.adopted()
+    ) as platform:
+        await platform.adopted()
         account = {"provider": "stripe", "secret": "rk_live_1"}
-        assert (await house.organizer.put("/v1/payment-account", json=account)).status_code == 200
-        yield house, provider, await house.open_event(**(TERMS | changes))
+        assert (await platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
+        yield platform, provider, await platform.open_event(**(TERMS | changes))
 
 
-async def bought(house, event, name="Ada", seats=1, category="std"):
+async def create_held_order(platform, event, name="Ada", seats=1, category="std"):
     """Create an unpaid registration, and return its id and link."""
-    body = (await house.register(event, person(name, seats, category))).json()
+    body = (await platform.register(event, person(name, seats, category))).json()
     registration = body["registration"]
     assert (registration["status"], registration["payment"]["method"]) == ("held", "online")
     return registration["id"], body["link"]
 
 
-async def begun(house, link):
-    response = await house.public.post(
+async def start_online_payment(platform, link):
+    response = await platform.public.post(
         f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
     )
     assert response.status_code == 200, response.text
     return response.json()
 
 
-async def status(house, registration):
-    response = await house.organizer.get(f"/v1/registrations/{registration}")
+async def status(platform, registration):
+    response = await platform.organizer.get(f"/v1/registrations/{registration}")
     return response.json()["registration"]["status"]
 
 
@@ -52,25 +52,25 @@ async def eventually(poll):
     return value
 
 
-async def came(house, registration, wanted):
+async def wait_for_status(platform, registration, wanted):
 
     async def has_status():
-        return await status(house, registration) == wanted
+        return await status(platform, registration) == wanted
 
     await eventually(has_status)
 
 
-async def noticed(house, payment):
-    response = await house.public.post("/payment-notices/stripe/acme", content=payment)
+async def send_payment_webhook(platform, payment):
+    response = await platform.public.post("/payment-notices/stripe/acme", content=payment)
     assert response.status_code == 200
 
 
-async def refund_is(house, event, refund, *states):
+async def wait_for_refund_state(platform, event, refund, *states):
     """Wait until a refund of the event's newest payment is in one of these states. `refund` is its id,
     with or without the time."""
 
     async def has_state():
-        listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        listed = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         return any(
             f"{shown['id']}-".startswith(f"{refund}-") and shown["state"] in states
             for shown in listed[0]["refunds"]
@@ -79,13 +79,15 @@ async def refund_is(house, event, refund, *states):
     await eventually(has_state)
 
 
-async def practised(house, event, name="Ada"):
+async def buy_in_test_mode(platform, event, name="Ada"):
     """Buy a ticket in test mode. Return the registration id, link and ticket code."""
-    registration, link = await bought(house, event, name)
-    path = f"/practice-payments/{(await begun(house, link))['id']}"
-    assert (await house.public.post(path, data={"do": "pay"})).status_code == 303
-    await house.public.get(f"/r/{link}/paid")
-    organizer_view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+    registration, link = await create_held_order(platform, event, name)
+    path = f"/practice-payments/{(await start_online_payment(platform, link))['id']}"
+    assert (await platform.public.post(path, data={"do": "pay"})).status_code == 303
+    await platform.public.get(f"/r/{link}/paid")
+    organizer_view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()[
+        "registration"
+    ]
     assert (organizer_view["status"], organizer_view["practice"]) == ("confirmed", True)
-    buyer_view = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+    buyer_view = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
     return registration, link, buyer_view["seats"][0]["ticket"]

@@ -1,6 +1,6 @@
 """Registrations that are paid by bank transfer."""
 
-from tests.support.house import person, strong_key
+from tests.support.platform import person, strong_key
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
@@ -14,18 +14,18 @@ TERMS = {
 }
 
 
-async def paid_by_transfer(house, event, name, seats=1):
+async def order_by_transfer(platform, event, name, seats=1):
     """Create a registration that is held until its bank transfer arrives."""
-    registration = (await house.register(event, person(name, seats, payment="transfer"))).json()[
+    registration = (await platform.register(event, person(name, seats, payment="transfer"))).json()[
         "registration"
     ]
     assert (registration["status"], registration["payment"]["due_minor"]) == ("held", 2500 * seats)
     return registration
 
 
-async def begin_bank_refund(house, registration_id, amount_minor):
+async def begin_bank_refund(platform, registration_id, amount_minor):
     """Set owed money aside, as a refund file does."""
-    registration = await house.ledger.registration(registration_id)
+    registration = await platform.ledger.registration(registration_id)
     payments = tuple(payment.id for payment in registration.account.payments)
     command = BeginRefund(
         registration.id, registration.person, "rfd_1", amount_minor, MoneySource.TRANSFER, "", payments
@@ -36,10 +36,10 @@ async def begin_bank_refund(house, registration_id, amount_minor):
         registration.event,
         command,
         Actor.ORGANIZER,
-        house.clock.now_ms(),
+        platform.clock.now_ms(),
         "",
     )
-    settled = await house.service.base.submitter.gateway.append_and_wait(
+    settled = await platform.service.base.submitter.gateway.append_and_wait(
         envelope, partition_of(registration.event), 30, ""
     )
     assert settled.decision.refusal is None, settled.decision.detail

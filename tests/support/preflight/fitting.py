@@ -41,6 +41,6 @@ def codes(findings: Iterable[Finding]) -> set[str]:
     return {finding.code for finding in findings}
 
 
-def about(findings: Iterable[Finding], code: str) -> list[str]:
+def describe_findings(findings: Iterable[Finding], code: str) -> list[str]:
     """Return "subject: value" for each finding with this code."""
     return [f"{finding.what}: {finding.value}" for finding in findings if finding.code == code]

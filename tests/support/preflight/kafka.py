@@ -33,6 +33,6 @@ def cluster_of(config, **node):
     return Cluster("", Inspection("id", brokers, *topics), tuple(nodes))
 
 
-def judged(cluster):
+def kafka_findings(cluster):
     config = configured().config
     return list(judge_kafka(config, kafka_settings(config, "veltrix-test"), cluster))

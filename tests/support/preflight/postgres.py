@@ -31,7 +31,7 @@ FLAWLESS = Server(
 STANDBY = replace(FLAWLESS, address="pg-2:5432", primary=False, standbys=())
 
 
-def judged(primary=FLAWLESS, **settings):
+def postgres_findings(primary=FLAWLESS, **settings):
     """Run the preflight checks on a standby and a primary with overridden settings."""
     changed = replace(primary, settings=primary.settings | settings)
     return list(judge_postgres([changed, STANDBY], "ledger"))

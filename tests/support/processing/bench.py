@@ -33,24 +33,24 @@ from veltrix.processing.relay import Relay
 from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 """How long a test waits for a condition before it fails."""
 
 
-class Signals(NullMetrics):
+class RecordingMetrics(NullMetrics):
     """Records metric calls in `seen`, so that tests can wait for them."""
 
     def __init__(self) -> None:
         super().__init__()
         self.seen: list[tuple[Any, ...]] = []
-        self.told = asyncio.Event()
+        self.updated = asyncio.Event()
 
     async def until(self, condition: Callable[[], bool]) -> None:
         """Wait until the condition holds, checking it after each metric call."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while not condition():
-                self.told.clear()
-                await self.told.wait()
+                self.updated.clear()
+                await self.updated.wait()
 
     def of(self, name: str) -> list[tuple[Any, ...]]:
         """Return the arguments of each recorded call with this name."""
@@ -59,7 +59,7 @@ class Signals(NullMetrics):
     def tell(self, *call: Any) -> None:
         """Record a call, and wake the waiting tasks."""
         self.seen.append(call)
-        self.told.set()
+        self.updated.set()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
         self.tell("batch", size)
@@ -92,7 +92,7 @@ class Signals(NullMetrics):
         self.tell("erased")
 
 
-class ShakyLedger(MemoryLedger):
+class FlakyLedger(MemoryLedger):
     """A ledger whose commits raise the errors in `script`, before or after writing."""
 
     def __init__(self, clock: ManualClock) -> None:
@@ -102,7 +102,7 @@ class ShakyLedger(MemoryLedger):
         self.tries: list[tuple[int, int]] = []
         self.mark_errors: deque[Exception] = deque()
 
-    def stands_at(self, partition: int) -> int:
+    def current_offset(self, partition: int) -> int:
         """Return the offset that is decided next."""
         known = self._tables.partitions.get(partition)
         return 0 if known is None else known.head.next_offset
@@ -127,7 +127,7 @@ class ShakyLedger(MemoryLedger):
         await super().relayed(partition, term, seq, times)
 
 
-class ShakyFeed(MemoryFeed):
+class FlakyFeed(MemoryFeed):
     """A feed that raises the errors in `script`, and records the published facts."""
 
     def __init__(self) -> None:
@@ -152,19 +152,19 @@ class ShakyFeed(MemoryFeed):
 
 
 @dataclass
-class Bench:
+class ProcessingHarness:
     """The dependencies of the processing service, and a partition for building test commands."""
 
     partitions: int = 1
     clock: ManualClock = field(default_factory=ManualClock)
-    signals: Signals = field(default_factory=Signals)
+    signals: RecordingMetrics = field(default_factory=RecordingMetrics)
     partition: Partition = field(default_factory=Partition)
     cluster: MemoryCluster = field(default_factory=MemoryCluster)
 
     def __post_init__(self) -> None:
         self.log = MemoryLog(self.partitions, clock=self.clock)
-        self.ledger = ShakyLedger(self.clock)
-        self.feed = ShakyFeed()
+        self.ledger = FlakyLedger(self.clock)
+        self.feed = FlakyFeed()
         self.replies = MemoryReplies()
         self.vault = MemoryVault()
         self.coordinator = MemoryCoordinator(self.cluster)
@@ -224,16 +224,16 @@ class Bench:
 
     async def decided(self, upto: int, partition: int = 0) -> None:
         """Return once the record at that offset is decided."""
-        await self.signals.until(lambda: self.ledger.stands_at(partition) > upto)
+        await self.signals.until(lambda: self.ledger.current_offset(partition) > upto)
 
-    async def decided_at_all(self, upto: int, partition: int = 0) -> None:
+    async def poll_until_decided(self, upto: int, partition: int = 0) -> None:
         """Poll the ledger until the offset is decided, for owners that may die before reporting it."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while await self.next_offset(partition) <= upto:
-                self.signals.told.clear()
+                self.signals.updated.clear()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(0.05):
-                        await self.signals.told.wait()
+                        await self.signals.updated.wait()
 
     async def run_until_decided(self, processor: Processor, upto: int) -> None:
         """Run a processor until offset `upto` is decided."""

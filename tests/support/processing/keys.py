@@ -1,6 +1,6 @@
 """Helpers for testing the destruction of encryption keys."""
 
-from tests.support.house import House, strong_key, until
+from tests.support.platform import Platform, strong_key, until
 from veltrix.ops.vault_audit import VaultAudit
 from veltrix.ports.ledger import Ledger
 from veltrix.processing.key_ownership import abandoned_keys
@@ -17,20 +17,22 @@ async def swept_keys(
     ]
 
 
-def vault_audit(house: House) -> VaultAudit:
-    return VaultAudit(house.ledger, house.ledger, house.vault, house.documents, house.service.base.signer)
+def vault_audit(platform: Platform) -> VaultAudit:
+    return VaultAudit(
+        platform.ledger, platform.ledger, platform.vault, platform.documents, platform.service.base.signer
+    )
 
 
-async def erase(house: House, event: str, email: str) -> None:
+async def erase(platform: Platform, event: str, email: str) -> None:
     """Erase a person, and wait until their keys are destroyed."""
     path, headers = f"/v1/events/{event}/erasures", {"idempotency-key": strong_key()}
-    assert (await house.organizer.post(path, json={"email": email}, headers=headers)).is_success
-    await wait_for_relay(house, event)
+    assert (await platform.organizer.post(path, json={"email": email}, headers=headers)).is_success
+    await wait_for_relay(platform, event)
 
 
-async def wait_for_relay(house: House, event: str) -> None:
+async def wait_for_relay(platform: Platform, event: str) -> None:
     """The relay works in order, so it is done with all earlier decisions once it has erased a spare key."""
-    [(spare, _)] = await house.vault.reserve(1)
-    entry = await house.service.base.event_cache.latest(event)
-    await house.service.features.invoices.keys.destroy(entry, spare)
-    await until(lambda: spare not in house.vault._keys)
+    [(spare, _)] = await platform.vault.reserve(1)
+    entry = await platform.service.base.event_cache.latest(event)
+    await platform.service.features.invoices.keys.destroy(entry, spare)
+    await until(lambda: spare not in platform.vault._keys)

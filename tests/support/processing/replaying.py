@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, repeat
 from random import Random
 
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import NOW_MS, Partition
+from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
@@ -40,11 +40,11 @@ def records_of(values: Iterable[tuple[bytes | Envelope, int]]) -> list[LogRecord
     return [record(offset, value, append_ms) for offset, (value, append_ms) in enumerate(values)]
 
 
-def any_log(random: Random, length: int) -> list[LogRecord]:
+def random_log(random: Random, length: int) -> list[LogRecord]:
     """Generate random commands, mixed with invalid and duplicate records."""
     partition = Partition()
     values: list[tuple[bytes | Envelope, int]] = []
-    asker = Asker(partition, [])
+    asker = CommandGenerator(partition, [])
     if random.random() < 0.5:
         partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
         values.append(partition.log[-1])
@@ -62,7 +62,7 @@ def any_log(random: Random, length: int) -> list[LogRecord]:
             partition.judge(envelope)
             values.append(partition.log[-1])
         if random.random() < 0.05:
-            values.append((any_garbage(random, values), partition.now_ms))
+            values.append((random_invalid_record(random, values), partition.now_ms))
             partition.state.next_offset += 1  # an invalid record only advances the offset
         if random.random() < 0.05:
             envelope = random.choice(partition.log)[0]
@@ -71,7 +71,7 @@ def any_log(random: Random, length: int) -> list[LogRecord]:
     return records_of(values)
 
 
-def any_garbage(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) -> bytes:
+def random_invalid_record(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) -> bytes:
     value = random.choice(values)[0]
     whole = value if isinstance(value, bytes) else encode_command(value)
     return random.choice(
@@ -86,7 +86,7 @@ def any_garbage(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) 
     )
 
 
-def cut(records: Sequence[LogRecord], sizes: Iterable[int]) -> Iterator[Sequence[LogRecord]]:
+def split_batches(records: Sequence[LogRecord], sizes: Iterable[int]) -> Iterator[Sequence[LogRecord]]:
     """Yield batches of the given sizes, and then the remaining records one by one."""
     start = 0
     for size in chain(sizes, repeat(1)):
@@ -140,6 +140,6 @@ async def replayed(
     """Return the ledger after these records, decided in batches of these sizes."""
     replay = Replay(quarantined)
     replay.events_cached = events_cached
-    for batch in cut(records, sizes):
+    for batch in split_batches(records, sizes):
         await replay.decide(batch)
     return await replay.rows()

@@ -237,7 +237,7 @@ def names_in(expression: ast.expr) -> set[str]:
     return {node.id for node in ast.walk(expression) if isinstance(node, ast.Name)}
 
 
-def claim_findings(source: str) -> Iterator[str]:
+def short_test_name_findings(source: str) -> Iterator[str]:
     """Find tests whose name is too short to state a situation and a result."""
     for node in nodes_of(source):
         if isinstance(node, Function) and node.name.startswith("test_") and node.name.count("_") < 3:

@@ -4,36 +4,36 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.house import House
+from tests.support.platform import Platform
 from veltrix.encoding.wire import decode_command
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
-async def readable(house: House, event: str) -> str:
+async def decryptable_data(platform: Platform, event: str) -> str:
     """Return all personal data in the log that can still be decrypted, as text."""
-    commands = [decode_command(record.value) for record in await house.log.read(0, 0, 10_000, 0)]
+    commands = [decode_command(record.value) for record in await platform.log.read(0, 0, 10_000, 0)]
     payloads = [item.box for item in commands]
     for item in commands:
         payloads += [guest.box for guest in getattr(item.body, "guests", None) or () if guest is not None]
     return "\n".join(
-        str(item) for item in await decrypt_payloads(house.vault, event, payloads) if item is not None
+        str(item) for item in await decrypt_payloads(platform.vault, event, payloads) if item is not None
     )
 
 
-async def erase(house: House, event: str, email: str) -> None:
+async def erase(platform: Platform, event: str, email: str) -> None:
     """Erase a person, and wait until their keys are destroyed."""
-    response = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
+    response = await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
     assert response.status_code == 200, response.text
     offset = response.json()["decision"]["offset"]
     head = None
     async with asyncio.timeout(30):
-        while head is None or not await relayed(house, offset):
-            head = await house.ledger.head(0)
+        while head is None or not await are_keys_destroyed(platform, offset):
+            head = await platform.ledger.head(0)
             await asyncio.sleep(0)
 
 
-async def relayed(house: House, offset: int) -> bool:
+async def are_keys_destroyed(platform: Platform, offset: int) -> bool:
     """Return whether the erasure at this offset has destroyed its keys."""
-    for erasure_offset, event, person in await house.ledger.erasures(0, offset - 1, 1):
-        return not await house.vault.keys(await house.ledger.keys_of(event, person, erasure_offset))
+    for erasure_offset, event, person in await platform.ledger.erasures(0, offset - 1, 1):
+        return not await platform.vault.keys(await platform.ledger.keys_of(event, person, erasure_offset))
     return False

@@ -4,9 +4,9 @@ from veltrix.domain.notices import addressees
 from veltrix.ports.notification.notices import Notice, Planned
 
 
-async def mail(house):
+async def record_mail_notices(platform):
     """Record a mail notice for the first addressee of each fact, without the notification service."""
-    facts = await house.ledger.facts(0, 0, 500)
+    facts = await platform.ledger.facts(0, 0, 500)
     notices = [
         Notice(
             f"ntc_{fact.seq:032x}",
@@ -24,4 +24,4 @@ async def mail(house):
         for fact in facts
         for addressee in addressees(fact.fact)[:1]
     ]
-    await house.notices.record(0, await house.notices.position(0), facts[-1].seq, Planned(notices))
+    await platform.notices.record(0, await platform.notices.position(0), facts[-1].seq, Planned(notices))

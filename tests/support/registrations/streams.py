@@ -6,16 +6,16 @@ import asyncio
 import json
 from typing import Any
 
-from tests.support.house import House
+from tests.support.platform import Platform
 
 
-class Listener:
+class StreamClient:
     """Reads an event stream directly from the ASGI application.
 
     Clear `reading` to simulate a stalled client.
     """
 
-    def __init__(self, house: House, path: str, last_id: str = "", method: str = "GET") -> None:
+    def __init__(self, platform: Platform, path: str, last_id: str = "", method: str = "GET") -> None:
         headers = [(b"last-event-id", last_id.encode())] if last_id else []
         self.scope: dict[str, Any] = {
             "type": "http", "method": method, "path": path, "query_string": b"", "headers": headers,
@@ -23,28 +23,28 @@ class Listener:
         }  # fmt: skip
         self.status = 0
         self.text = ""
-        self.news = asyncio.Event()
-        self.taking = asyncio.Event()
-        self.taking.set()
-        self._left = asyncio.Event()
-        self._asked = False
-        self.task = asyncio.create_task(house.service.app(self.scope, self._receive, self._send))
+        self.data_arrived = asyncio.Event()
+        self.reading = asyncio.Event()
+        self.reading.set()
+        self._disconnected = asyncio.Event()
+        self._request_sent = False
+        self.task = asyncio.create_task(platform.service.app(self.scope, self._receive, self._send))
 
     async def _receive(self):
-        if not self._asked:
-            self._asked = True
+        if not self._request_sent:
+            self._request_sent = True
             return {"type": "http.request", "body": b"", "more_body": False}
-        await self._left.wait()
+        await self._disconnected.wait()
         return {"type": "http.disconnect"}
 
     async def _send(self, message):
-        await self.taking.wait()
+        await self.reading.wait()
         self.status = message.get("status", self.status)
         self.text += message.get("body", b"").decode()
-        self.news.set()
+        self.data_arrived.set()
 
-    def leave(self):
-        self._left.set()
+    def disconnect(self):
+        self._disconnected.set()
 
     @property
     def events(self):
@@ -62,5 +62,5 @@ class Listener:
         """Wait until the condition holds, checking it whenever data arrives."""
         async with asyncio.timeout(30):
             while not condition():
-                self.news.clear()
-                await self.news.wait()
+                self.data_arrived.clear()
+                await self.data_arrived.wait()

@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 from typer.main import get_command
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.docs import pages
 from veltrix.adapters.openid import OpenIdProvider
 from veltrix.adapters.system import SystemClock
@@ -32,9 +32,9 @@ NEWEST_BY_DEFAULT = "processing.rules_version"
 """The setting whose default changes with each new rule."""
 
 
-def offered() -> list[str]:
+def public_interface() -> list[str]:
     """Return all lines, sorted and without duplicates."""
-    description, page_lines = asyncio.run(_served())
+    description, page_lines = asyncio.run(_api_description_and_pages())
     lines = {
         *_api(description),
         *page_lines,
@@ -47,37 +47,37 @@ def offered() -> list[str]:
     return sorted(lines)
 
 
-async def _served() -> tuple[Any, list[str]]:
+async def _api_description_and_pages() -> tuple[Any, list[str]]:
     """Return the OpenAPI description, and a line for each page that users may link to."""
     provider = OpenIdProvider("http://127.0.0.1:9", "veltrix", "secret", "Example", SystemClock())
-    async with a_console(provider=provider) as (house, _, _browser):
-        description = (await house.public.get("/openapi.json")).json()
+    async with running_console(provider=provider) as (platform, _, _browser):
+        description = (await platform.public.get("/openapi.json")).json()
         return description, [
             f"page {endpoint.path}"
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             if endpoint.path not in description["paths"] and "GET" in endpoint.operations
         ]
 
 
-def fields(schema: Schema, schemas: Schema, at: str = "", within: tuple[str, ...] = ()) -> Iterator[str]:
+def fields(schema: Schema, schemas: Schema, prefix: str = "", within: tuple[str, ...] = ()) -> Iterator[str]:
     """Yield a schema's field paths (`rows[].name`) and enum values (`rows[].kind = "x"`)."""
     if "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
         if name not in within:
-            yield from fields(schemas[name], schemas, at, (*within, name))
+            yield from fields(schemas[name], schemas, prefix, (*within, name))
         return
     values = [*schema.get("enum", ()), *([schema["const"]] if "const" in schema else ())]
-    yield from (f"{at} = {json.dumps(value)}" for value in values)
+    yield from (f"{prefix} = {json.dumps(value)}" for value in values)
     for choice in (option for kind in ("anyOf", "oneOf", "allOf") for option in schema.get(kind, ())):
-        yield from fields(choice, schemas, at, within)
+        yield from fields(choice, schemas, prefix, within)
     for name, inner in schema.get("properties", {}).items():
-        path = f"{at}.{name}".lstrip(".")
+        path = f"{prefix}.{name}".lstrip(".")
         yield path
         yield from fields(inner, schemas, path, within)
     if "items" in schema:
-        yield from fields(schema["items"], schemas, f"{at}[]", within)
+        yield from fields(schema["items"], schemas, f"{prefix}[]", within)
     if isinstance(schema.get("additionalProperties"), dict):
-        yield from fields(schema["additionalProperties"], schemas, f"{at}.*".lstrip("."), within)
+        yield from fields(schema["additionalProperties"], schemas, f"{prefix}.*".lstrip("."), within)
 
 
 def _api(description: Schema) -> Iterator[str]:
@@ -159,4 +159,4 @@ def _mails() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.stdout.write("\n".join([*offered(), ""]))
+    sys.stdout.write("\n".join([*public_interface(), ""]))

@@ -10,7 +10,7 @@ from itertools import product
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from tests.support.filling.platform import Example, Platform, Question
+from tests.support.filling.platform import Example, Question, RemotePlatform
 
 Json = dict[str, Any]
 REPRESENTATIONS = ("format", "by")
@@ -94,7 +94,7 @@ def _first_parts(event: Json) -> Iterator[dict[str, str]]:
     yield from ({"question": question["key"]} for question in event["form"]["questions"][:1])
 
 
-async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[Example]:
+async def listed_examples(platform: RemotePlatform, organizer: str) -> AsyncIterator[Example]:
     """Yield example parameters for every object that the API lists for an organizer."""
 
     async def items(path: str) -> list[Json]:

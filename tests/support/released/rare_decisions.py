@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from tests.support.domain.online_payments import TRY
+from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition, category, event_spec, sealed, text
 from tests.support.draws import draw_spec
 from tests.support.released.invalid_events import PASS, invalid_changes, invalid_creations
@@ -239,7 +239,7 @@ def rare_payments(partition: Partition) -> None:
     sale.ask(commands.Cancel(order), **HOLDER)
     sale = Sale(partition, categories=(replace(STD, card=PASS),))
     order = sale.order(payment=PaymentMethod.ONLINE)
-    sale.pay(order, 4000, TRY, PROVIDER, practice=True)
+    sale.pay(order, 4000, FIRST_PAYMENT, PROVIDER, practice=True)
     sale.ask(commands.UsePass(order, "visit-1", sale.event, partition.now_ms))
 
 
@@ -273,7 +273,7 @@ def rebookings(partition: Partition) -> None:
 def changed_days(partition: Partition) -> None:
     sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local)
     late, transferred = sale.order(), sale.order("std", payment=AT_DOOR)
-    sale.pay(transferred, 4000, TRY, PROVIDER)
+    sale.pay(transferred, 4000, FIRST_PAYMENT, PROVIDER)
     sale.expire(late)
     sale.ask(commands.CancelDay("day-2", refund=True))
     sale.pay(late, 4000)
@@ -316,12 +316,12 @@ def accounts_of_rules_10(partition: Partition, version: int) -> None:
     expired, paying = sale.order(), sale.order(payment=AT_DOOR)
     sale.pay(expired, 100)
     sale.expire(expired)
-    sale.ask(commands.OpenPayment(paying, TRY), **HOLDER)
+    sale.ask(commands.OpenPayment(paying, FIRST_PAYMENT), **HOLDER)
     sale.transfer(paying)
     booked, invoiced = (
         sale.order("std", "std", booking=f"booking-{number}", course=True) for number in (1, 2)
     )
-    sale.pay(booked, 8000, TRY, PROVIDER)
+    sale.pay(booked, 8000, FIRST_PAYMENT, PROVIDER)
     sale.pay(invoiced, 8000)
     received = sale.transfer(booked, sale.seat(booked))
     other_date = InvoiceLine("Std", "std", (2**32,), 4000, day="2027-05-08")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.support.domain.online_payments import TRY
+from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition, event_spec, text
 from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
 from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, PROVIDER, STD, Sale
@@ -48,7 +48,7 @@ def reversed_chargebacks(partition: Partition) -> None:
     sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local, refund_steps=(RefundStep(24, 50),))
     cancelled, downgraded, _ = orders = [sale.order("vip") for _ in range(3)]
     for order in orders:
-        sale.pay(order, 7000, TRY, PROVIDER)
+        sale.pay(order, 7000, FIRST_PAYMENT, PROVIDER)
     sale.ask(commands.Cancel(cancelled), **HOLDER)
     sale.ask(commands.Move(downgraded, sale.seat(downgraded), "std"), **HOLDER)
 

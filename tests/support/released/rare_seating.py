@@ -45,8 +45,8 @@ def _plan(hall: str) -> dict[str, Any]:
 
 def _theatre(partition: Partition) -> Sale:
     plan = _plan(HALL)
-    categories = tuple(category(pool.key, pool.key) for pool in plan["pools"])
-    return Sale(partition, categories=categories, choose_spots=True, **plan)
+    ticket_types = tuple(category(pool.key, pool.key) for pool in plan["pools"])
+    return Sale(partition, categories=ticket_types, choose_spots=True, **plan)
 
 
 def invalid_plans(partition: Partition) -> None:
@@ -63,12 +63,12 @@ def invalid_plans(partition: Partition) -> None:
 
 def full_house(partition: Partition) -> None:
     """Fill the hall in several ways, because branch coverage does not capture how seats are scored."""
-    spots = [*parse_hall(HALL).spots, "unknown"]
+    seats = [*parse_hall(HALL).spots, "unknown"]
     for seed in range(4):
         random, sale = Random(seed), _theatre(partition)
         for _ in range(16):
             party = ["main"] * random.randint(1, 6) + random.choice([[], [], ["wheelchair"], ["box"]])
-            wishes = tuple(random.choice(spots) if random.random() < seed / 8 else None for _ in party)
+            wishes = tuple(random.choice(seats) if random.random() < seed / 8 else None for _ in party)
             sale.order(*party, spots=wishes)
 
 
@@ -78,8 +78,8 @@ def changed_spots(partition: Partition) -> None:
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
         sale.change(**_plan(HALL.replace(old, new)))
     sale.ask(commands.CheckIn(sale.seat(order), 1, "scan-1"))
-    for spot in ("Stalls/A/1", "Stalls/A/3"):
-        sale.ask(commands.ChangeSeats(order, (sale.seat(order),), (spot,)), **HOLDER)
+    for seat in ("Stalls/A/1", "Stalls/A/3"):
+        sale.ask(commands.ChangeSeats(order, (sale.seat(order),), (seat,)), **HOLDER)
     for key in ("box", "standing"):
         sale.ask(commands.Move(order, sale.seat(order, 1), key))
 
@@ -119,13 +119,17 @@ def changed_slots(partition: Partition) -> None:
 
 
 def day_tickets(partition: Partition) -> None:
-    categories = replace(STD, valid_days=()), replace(VIP, valid_days=("day-2",)), replace(MEAL, addon_to=())
+    ticket_types = (
+        replace(STD, valid_days=()),
+        replace(VIP, valid_days=("day-2",)),
+        replace(MEAL, addon_to=()),
+    )
     lunch = _item("lunch", categories=("meal",), day="day-1", count=1)
     sale = Sale(
         partition,
         days=DAYS,
         ends_local=DAYS[-1].ends_local,
-        categories=categories,
+        categories=ticket_types,
         programme=(lunch, ProgrammeItem("15:00", text("Talk"))),
     )
     order, _ = (sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(0, "meal"),)) for key in ("std", "vip"))

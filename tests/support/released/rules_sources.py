@@ -15,7 +15,6 @@ import msgspec
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import (
     NOW_MS,
     Partition,
@@ -25,6 +24,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.draws import PartitionDraw
 from tests.support.released import rare_decisions, rare_orders, rare_seating
 from veltrix.adapters.memory import MemoryLog
@@ -151,7 +151,7 @@ def random_walk(rules_version: int, seed: int) -> Log:
     """Return random commands for two small events, as the domain's state machine draws them."""
     random, partition = Random(f"{rules_version}/{seed}"), under_rules(rules_version)
     events = [partition.create(any_spec(random, slug, rules_version)) for slug in ("first", "second")]
-    asker = Asker(partition, events)
+    asker = CommandGenerator(partition, events)
     for _ in range(WALK_STEPS):
         envelope = asker.envelope(any_intent(random, rules_version))
         if envelope is not None:

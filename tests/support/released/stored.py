@@ -25,19 +25,19 @@ from veltrix import __version__
 from veltrix.ports.log import LogRecord
 
 ORGANIZER = "acme"
-ANSWER_TIMEOUT_S = 60
+RESPONSE_TIMEOUT_S = 60
 DATABASES = {"platform": "database", "vault": "vault_database"}
 """A cluster's databases, and the settings that name them."""
 
 
-class Asked(NamedTuple):
+class RequestKey(NamedTuple):
     """Identifies a GET request. `who` is a user's name, or empty for an anonymous request."""
 
     who: str
     path: str
 
 
-Answers = dict[Asked, Any]
+Responses = dict[RequestKey, Any]
 
 
 @dataclass(frozen=True)
@@ -55,31 +55,32 @@ class Release:
                     file.write_bytes(archive.extractfile(member).read())
                     file.chmod(0o600)
 
-    def answers(self, deployment: str) -> Answers:
+    def answers(self, deployment: str) -> Responses:
         """Return the recorded responses."""
         return {
-            Asked(line["who"], line["path"]): line["answer"] for line in self._lines(f"{deployment}-answers")
+            RequestKey(line["who"], line["path"]): line["answer"]
+            for line in self._lines(f"{deployment}-answers")
         }
 
     def users(self, deployment: str) -> dict[str, dict[str, str]]:
         """Return each user's authentication headers by name."""
-        users: dict[str, dict[str, str]] = self._about(deployment)["users"]
+        users: dict[str, dict[str, str]] = self._metadata(deployment)["users"]
         return users
 
     def time_ms(self, deployment: str) -> int:
         """Return the time at which the responses were recorded."""
-        return int(self._about(deployment)["time_ms"])
+        return int(self._metadata(deployment)["time_ms"])
 
     def beacon_key(self, deployment: str) -> str | None:
         """Return the key of the local beacon; None for releases that were recorded without one."""
-        return self._about(deployment).get("beacon_key")
+        return self._metadata(deployment).get("beacon_key")
 
     def provider_state(self, deployment: str) -> dict[str, Any] | None:
         """Return the payment provider's state, or None if the recording has none."""
         file = self.folder / f"{deployment}-provider.json.xz"
         return json.loads(lzma.decompress(file.read_bytes())) if file.exists() else None
 
-    def _about(self, deployment: str) -> Any:
+    def _metadata(self, deployment: str) -> Any:
         return json.loads((self.folder / f"{deployment}.json").read_text("utf-8"))
 
     def commands(self) -> dict[int, list[LogRecord]]:
@@ -115,20 +116,20 @@ PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.fol
 """The release from which operators upgrade to this version."""
 
 
-async def answers_to(
+async def fetch_responses(
     connect: Connect, users: Mapping[str, Mapping[str, str]], questions: Iterable[Question]
-) -> Answers:
+) -> Responses:
     """Send the requests, and return the current responses."""
     clients = {"": connect()} | {name: connect(**headers) for name, headers in users.items()}
     return {
-        Asked(request.who, request.path): await _answer(clients[request.who], request)
+        RequestKey(request.who, request.path): await _fetch_response(clients[request.who], request)
         for request in questions
     }
 
 
-async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
+async def _fetch_response(client: httpx.AsyncClient, question: Question) -> Any:
     """Return a response as JSON, a stream's first event, a file's content, or a page's expected texts."""
-    async with asyncio.timeout(ANSWER_TIMEOUT_S), client.stream("GET", question.path) as response:
+    async with asyncio.timeout(RESPONSE_TIMEOUT_S), client.stream("GET", question.path) as response:
         if not response.is_success:
             return {"status": response.status_code}
         media_type = response.headers.get("content-type", "").partition(";")[0]
@@ -137,7 +138,9 @@ async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
         await response.aread()
     match media_type:
         case "application/json" if question.path == "/v1/tasks" and not response.json()["complete"]:
-            return await _answer(client, question)  # a release with other kinds of tasks counts them anew
+            return await _fetch_response(
+                client, question
+            )  # a release with other kinds of tasks counts them anew
         case "application/json":
             return response.json()
         case "application/x-ndjson":
@@ -175,13 +178,13 @@ class Difference:
         return f"{where}: was {self.before!r} and is {self.today!r}"
 
 
-OPAQUE = ("after", "as_of", "exported_at", "next_cursor", "seen_at")
+VOLATILE_FIELDS = ("after", "as_of", "exported_at", "next_cursor", "seen_at")
 """Cursors and read timestamps, which are not compared."""
-OF_THE_PROCESS = ("/readyz", "problems")
+PROCESS_DEPENDENT_FIELD = ("/readyz", "problems")
 """A path and its field that depend on the engines' clocks, and on which checks have run so far."""
 
 
-def differences(before: Answers, today: Answers) -> Iterator[Difference]:
+def differences(before: Responses, today: Responses) -> Iterator[Difference]:
     """Yield every recorded value that has changed."""
     for request, recorded in before.items():
         yield from _changes(request.path, "", (), recorded, today.get(request))
@@ -192,19 +195,19 @@ def _changes(
 ) -> Iterator[Difference]:
     if isinstance(recorded, dict) and isinstance(current, dict):
         for name, value in recorded.items():
-            if name in OPAQUE or (path, name) == OF_THE_PROCESS:
+            if name in VOLATILE_FIELDS or (path, name) == PROCESS_DEPENDENT_FIELD:
                 continue
             yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, current.get(name))
     elif isinstance(recorded, list) and isinstance(current, list):
         fields = {name for item in recorded if isinstance(item, dict) for name in item}
-        old, new = _named(recorded, fields), _named(current, fields)
+        old, new = _by_identity(recorded, fields), _by_identity(current, fields)
         for name in old | new:
             yield from _changes(path, f"{field}[]", (*about, name), old.get(name), new.get(name))
     elif recorded != current:
         yield Difference(path, field, " ".join(about), recorded, current)
 
 
-def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
+def _by_identity(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
     """Key items by identifying fields, or else by index. Only the release's `fields` are used."""
     named, repeats = dict[str, Any](), Counter[str]()
     for index, item in enumerate(items):
@@ -371,7 +374,7 @@ CORRECTED = [
 """A line for each corrected result, in the order of the API's topics."""
 
 
-def unexplained(before: Answers, today: Answers, expected: Sequence[Corrected] = ()) -> str:
+def unexplained(before: Responses, today: Responses, expected: Sequence[Corrected] = ()) -> str:
     """Return the differences that neither `CORRECTED` nor `expected` explains, one per line."""
     lines = [
         str(difference)

@@ -29,11 +29,11 @@ from tests.support.filling.fill import fill
 from tests.support.filling.guest_lists import change_guest_lists
 from tests.support.filling.mail_accounts import MICROSOFT_CUSTOMER, own_mail_accounts
 from tests.support.filling.money import MERCHANT, Merchant
-from tests.support.filling.outside import Outside, outside
-from tests.support.filling.platform import Platform
+from tests.support.filling.outside import ExternalServices, external_services
+from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
-    EVERYTHING,
+    FULL_SCOPES,
     URL,
     Connect,
     MovedClock,
@@ -47,7 +47,7 @@ from tests.support.filling.served import (
 from tests.support.filling.venues import fill_venues
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED
-from tests.support.released.offered import offered
+from tests.support.released.offered import public_interface
 from tests.support.released.parts import write_parts
 from tests.support.released.questions import (
     get_operations,
@@ -56,7 +56,7 @@ from tests.support.released.questions import (
     questions_for,
     unanswered,
 )
-from tests.support.released.stored import DATABASES, answers_to
+from tests.support.released.stored import DATABASES, fetch_responses
 from tests.support.shared_engines import Engines, hosting
 from veltrix.adapters.kafka import KafkaLog
 from veltrix.app.engines import Kind, kafka_settings
@@ -76,7 +76,9 @@ def write_lines(path: Path, lines: Iterable[Any]) -> None:
     path.write_bytes(lzma.compress(text.encode(), preset=9))
 
 
-async def use(platform: Platform, services: Outside, provider: Provider, clock: MovedClock) -> list[str]:
+async def populate(
+    platform: RemotePlatform, services: ExternalServices, provider: Provider, clock: MovedClock
+) -> list[str]:
     """Populate a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the requests to record.
 
     Leave the clock stopped, and return the paths of all GET operations.
@@ -105,7 +107,7 @@ async def use(platform: Platform, services: Outside, provider: Provider, clock: 
 
 
 def write_context(
-    folder: Path, deployment: str, platform: Platform, provider: Provider, time_ms: int
+    folder: Path, deployment: str, platform: RemotePlatform, provider: Provider, time_ms: int
 ) -> None:
     """Write what a replay needs: the time, the users, the beacon's key and the provider's state."""
     metadata = {"time_ms": time_ms, "users": platform.users, "beacon_key": PUBLIC_KEY}
@@ -113,11 +115,11 @@ def write_context(
     write_lines(folder / f"{deployment}-provider.json.xz", [provider.state()])
 
 
-async def write_answers(
-    folder: Path, deployment: str, platform: Platform, connect: Connect, operations: list[str]
+async def write_responses(
+    folder: Path, deployment: str, platform: RemotePlatform, connect: Connect, operations: list[str]
 ) -> None:
     """Record all responses. Fail unless every operation has a successful one."""
-    responses = await answers_to(connect, platform.users, platform.questions)
+    responses = await fetch_responses(connect, platform.users, platform.questions)
     missing = unanswered(operations, responses)
     assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
     for request, response in responses.items():
@@ -128,18 +130,20 @@ async def write_answers(
 
 async def write_embedded(folder: Path, directory: Path) -> None:
     """Record the data directory and responses of `veltrix serve`."""
-    async with outside() as services, moved_clock() as clock:
+    async with external_services() as services, moved_clock() as clock:
         with closing(Provider()) as provider:
             clock.set(clock.now_ms() - ADVANCE_SALE_MS)
             config = config_of(directory, services.settings + provider.settings)
-            keys = {name: await new_key(config, name, EVERYTHING) for name in ORGANIZERS}
+            keys = {name: await new_key(config, name, FULL_SCOPES) for name in ORGANIZERS}
             async with served(config) as connect:
-                platform = Platform(connect, URL, services.url, clock.later, partial(spooled, config), keys)
-                operations = await use(platform, services, provider, clock)
+                platform = RemotePlatform(
+                    connect, URL, services.url, clock.later, partial(spooled, config), keys
+                )
+                operations = await populate(platform, services, provider, clock)
             write_context(folder, "embedded", platform, provider, clock.now_ms())
             write_data_directory(folder, config.data.directory)
             async with served(config, decides=False) as connect:
-                await write_answers(folder, "embedded", platform, connect, operations)
+                await write_responses(folder, "embedded", platform, connect, operations)
 
 
 def write_data_directory(folder: Path, data: Path) -> None:
@@ -165,30 +169,30 @@ def write_data_directory(folder: Path, data: Path) -> None:
 
 async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None:
     """Record the databases, log, master key and responses of a cluster."""
-    async with outside() as services, moved_clock() as clock, AsyncExitStack() as stack:
+    async with external_services() as services, moved_clock() as clock, AsyncExitStack() as stack:
         provider = stack.enter_context(closing(Provider()))
         engine = engines.kafka(), engines.postgres(), engines.etcd()
         settings = services.settings + provider.settings
         cluster = await Cluster.make(directory / "cluster", *engine, PARTITIONS, settings)
         stack.push_async_callback(cluster.drop)
         config = cluster.config
-        keys = {name: await cluster.key(name, *EVERYTHING) for name in ORGANIZERS}
+        keys = {name: await cluster.key(name, *FULL_SCOPES) for name in ORGANIZERS}
         clock.set(clock.now_ms() - ADVANCE_SALE_MS)
         async with run_in_cluster(config, *SERVICES) as connect:
             url = str(config.http.public_url)
-            platform = Platform(connect, url, services.url, clock.later, partial(spooled, config), keys)
-            operations = await use(platform, services, provider, clock)
+            platform = RemotePlatform(connect, url, services.url, clock.later, partial(spooled, config), keys)
+            operations = await populate(platform, services, provider, clock)
         write_context(folder, "cluster", platform, provider, clock.now_ms())
         await write_stores(folder, cluster)
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:
-            await write_answers(folder, "cluster", platform, connect, operations)
+            await write_responses(folder, "cluster", platform, connect, operations)
 
 
 async def write_stores(folder: Path, cluster: Cluster) -> None:
     """Dump the log and both databases."""
     await write_log(folder, cluster)
     for kind, setting in DATABASES.items():
-        dump = dumped(cluster, getattr(cluster.config.postgres, setting))
+        dump = dump_database(cluster, getattr(cluster.config.postgres, setting))
         (folder / f"{kind}.sql.xz").write_bytes(lzma.compress(dump, preset=9))
 
 
@@ -212,7 +216,7 @@ async def write_log(folder: Path, cluster: Cluster) -> None:
     await cluster.sql(f"DELETE FROM vault.keys WHERE id <> ALL ('{{{','.join(used)}}}')", vault=True)
 
 
-def dumped(cluster: Cluster, database: str) -> bytes:
+def dump_database(cluster: Cluster, database: str) -> bytes:
     server = cluster.server
     command = [
         *(str(Tools.here().postgres("pg_dump")), "--inserts", "--rows-per-insert=1000", "--no-comments"),
@@ -238,7 +242,7 @@ def main(name: str) -> None:
     before = {
         line for file in folder.parent.glob("*/offered.txt") for line in file.read_text("utf-8").splitlines()
     }
-    new = [line for line in offered() if line not in before]
+    new = [line for line in public_interface() if line not in before]
     (folder / "offered.txt").write_text("\n".join([*new, ""]), encoding="utf-8")
     sys.stdout.write(f"{folder}: {sum(file.stat().st_size for file in folder.iterdir()):,} bytes\n")
 

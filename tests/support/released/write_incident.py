@@ -17,10 +17,10 @@ from unittest.mock import patch
 from tests.support.filling.announcements import count_tasks
 from tests.support.filling.incident import HISTORY_MS, Incident
 from tests.support.filling.money import MERCHANT
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
-    EVERYTHING,
+    FULL_SCOPES,
     URL,
     Connect,
     MovedClock,
@@ -88,18 +88,18 @@ async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[C
 
             async with served(config) as connect:
                 yield connect
-                await Platform.until(is_announced)
+                await RemotePlatform.until(is_announced)
 
 
 async def _play(
     directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: MovedClock
-) -> Platform:
+) -> RemotePlatform:
     """Run the incident in `directory`, and return the platform client with its users and requests."""
     config = config_of(directory, settings.replace('channel = "smtp"', 'channel = "spool"'))
-    keys = {MERCHANT: await new_key(config, MERCHANT, EVERYTHING)}
+    keys = {MERCHANT: await new_key(config, MERCHANT, FULL_SCOPES)}
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)  # the commands below have the real time, and come later
     async with served(config) as connect:
-        incident = Incident(Platform(connect, URL, "", clock.later, dict, keys), provider, clock)
+        incident = Incident(RemotePlatform(connect, URL, "", clock.later, dict, keys), provider, clock)
         await incident.days_earlier()
     async with served(config) as connect:
         incident.platform.reconnect(connect)
@@ -137,7 +137,7 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
             write.write_data_directory(folder, config.data.directory)
             shutil.copytree(config.data.directory, directory / "moved")
             async with served(config, decides=False) as connect:
-                await write.write_answers(folder, "embedded", platform, connect, [])
+                await write.write_responses(folder, "embedded", platform, connect, [])
             engine = engines.kafka(), engines.postgres(), engines.etcd()
             cluster = await Cluster.make(directory / "cluster", *engine, write.PARTITIONS, settings)
             try:
@@ -145,7 +145,7 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
                 assert code == 0, output
                 await write.write_stores(folder, cluster)
                 async with run_in_cluster(cluster.config, Kind.REGISTRATION) as connect:
-                    await write.write_answers(folder, "cluster", platform, connect, [])
+                    await write.write_responses(folder, "cluster", platform, connect, [])
             finally:
                 await cluster.drop()
 

@@ -67,14 +67,14 @@ API_TESTS: Final = (
     "tests/fast/events/test_cancelled_days.py",
     "tests/fast/events/test_slots.py",
     "tests/fast/imports/test_arrangements.py",
-    "tests/fast/invitations/test_second_thoughts.py",
+    "tests/fast/invitations/test_restricted_events.py",
     "tests/fast/ops/restoring/test_pauses.py",
     "tests/fast/payments/bank/test_calendar.py",
     "tests/fast/payments/online/books/test_disputes.py",
     "tests/fast/payments/test_course_refunds.py",
     "tests/fast/registrations/test_questions.py",
     "tests/fast/released/test_slot_fixes.py",
-    "tests/fast/site/registration/test_spots.py",
+    "tests/fast/site/registration/test_seats.py",
 )
 TESTS: Final = (
     "tests/fast/domain",

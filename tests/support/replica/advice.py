@@ -3,10 +3,10 @@
 import re
 import shlex
 
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 
 
-async def follow_advice(platform: Platform, *extra_args: str) -> tuple[str, str]:
+async def follow_advice(platform: ServerProcess, *extra_args: str) -> tuple[str, str]:
     """Return the refusal message and the suggested command's output. `extra_args` can suppress a prompt."""
     code, refusal = await platform.run("serve", "--port", "0")
     assert (code, "run: veltrix" in refusal.lower()) == (3, True), refusal

@@ -16,7 +16,7 @@ from typing import Any
 
 from tests.support.e2e.running import key_of, person
 from tests.support.filling.provider import Provider
-from tests.support.replica.machine import Machine, a_machine
+from tests.support.replica.machine import Machine, running_machine
 from veltrix.lab.load.client import ClientError, HttpClient, Target
 
 
@@ -54,7 +54,7 @@ class Sale:
                 return
             await asyncio.sleep(0.1)
 
-    async def buyer(self, orders: int, *, pays: bool, every_s: float = 0, after_s: float = 0) -> None:
+    async def run_buyer(self, orders: int, *, pays: bool, every_s: float = 0, after_s: float = 0) -> None:
         """Place orders on a schedule, or as fast as possible, until the server is down."""
         client, first_s = HttpClient(Target.of(self.machine.url), None, 120), time.monotonic() + after_s
         try:
@@ -65,22 +65,22 @@ class Sale:
         finally:
             await client.close()
 
-    def crowd(self, per_s: int, rushing: int = 0) -> asyncio.Future[Any]:
+    def start_buyers(self, per_s: int, rushing: int = 0) -> asyncio.Future[Any]:
         """Start `per_s` scheduled buyers, of whom a fifth pay online, and `rushing` buyers who never
         pause.
         """
         return asyncio.gather(
-            *(self.buyer(10**9, pays=n % 5 == 0, every_s=1, after_s=n / per_s) for n in range(per_s)),
-            *(self.buyer(10**9, pays=False) for _ in range(rushing)),
+            *(self.run_buyer(10**9, pays=n % 5 == 0, every_s=1, after_s=n / per_s) for n in range(per_s)),
+            *(self.run_buyer(10**9, pays=False) for _ in range(rushing)),
         )
 
-    async def survive(self, crowd: asyncio.Future[Any]) -> Outcome:
+    async def destroy_and_restore(self, crowd: asyncio.Future[Any]) -> Outcome:
         """Destroy and restore the server.
 
         Every payment must be recorded or reported, and the audit must pass.
         """
         machine = self.machine
-        killed_s = await machine.lose()
+        killed_s = await machine.crash_and_wipe()
         await crowd
         report = await machine.restore()
         await machine.start()
@@ -88,7 +88,7 @@ class Sale:
             status = (await organizer.get(f"/v1/events/{self.event}")).json()["status"]
             await organizer.post("/v1/restore/resolve", json={"resume_sales": [self.event]})
         orders = len(self.acknowledged)
-        await self.buyer(1, pays=False)
+        await self.run_buyer(1, pays=False)
         assert len(self.acknowledged) == orders + 1
         down_s = time.time() - killed_s
 
@@ -108,11 +108,11 @@ class Sale:
 
 
 @asynccontextmanager
-async def a_sale(directory: Path, settings: dict[str, str]) -> AsyncIterator[Sale]:
+async def replicated_sale(directory: Path, settings: dict[str, str]) -> AsyncIterator[Sale]:
     with closing(Provider()) as stripe:
         settings |= {f"VELTRIX_PAYMENTS_{name}_URL": stripe.url for name in ("STRIPE", "MOLLIE")}
         settings |= {f"VELTRIX_HTTP_RATE_{name}": "1000000" for name in ("PER_ADDRESS", "BURST")}
-        async with a_machine(directory, settings) as machine:
+        async with running_machine(directory, settings) as machine:
             key = await machine.key()
             account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
             async with machine.organizer(key) as organizer:

@@ -13,11 +13,11 @@ from typing import Any
 
 import psutil
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person
 from tests.support.replica.advice import follow_advice
 
 
-class Machine(Platform):
+class Machine(ServerProcess):
     @property
     def saved_key(self) -> Path:
         return self.directory.with_name("saved-key")
@@ -31,20 +31,20 @@ class Machine(Platform):
         server = psutil.Process(self.process.pid)
         return [server, *server.children(recursive=True)]
 
-    async def replicated(self) -> None:
+    async def wait_until_replicated(self) -> None:
         """Wait until the replica has everything up to now."""
         now_s = time.time()
         while self.replica_status["synced_ms"] < now_s * 1000:
             assert time.time() < now_s + START_TIMEOUT_S, self.replica_status
             await asyncio.sleep(0.1)
 
-    async def lose(self) -> float:
+    async def crash_and_wipe(self) -> float:
         """Kill the server and delete its data. Return the time of the crash."""
         killed_s = await self.crash()
         shutil.rmtree(self.directory)
         return killed_s
 
-    def another(self, name: str) -> Machine:
+    def empty_clone(self, name: str) -> Machine:
         """Return a machine with the same settings and no data."""
         machine = Machine(self.directory.with_name(name))
         machine.settings = dict(self.settings)
@@ -65,7 +65,7 @@ class Machine(Platform):
         for process in reversed(processes):
             with suppress(psutil.NoSuchProcess):
                 process.kill()
-        await self._gone()
+        await self._wait_for_exit()
         return killed_s
 
     async def restore(self, *options: str) -> Any:
@@ -77,7 +77,7 @@ class Machine(Platform):
 
 
 @asynccontextmanager
-async def a_machine(directory: Path, settings: dict[str, str]) -> AsyncIterator[Machine]:
+async def running_machine(directory: Path, settings: dict[str, str]) -> AsyncIterator[Machine]:
     machine = Machine(directory / "data")
     machine.settings = settings
     if "VELTRIX_REPLICA_URL" in settings:

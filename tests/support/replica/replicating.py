@@ -17,11 +17,11 @@ def replicating(replica):
         replicator.stop()
 
 
-async def caught_up(replicator):
+async def wait_until_caught_up(replicator):
     now_ms = time.time() * 1000
     await until(lambda: replicator.status.synced_ms > now_ms, replicator.status)
 
 
-def newest(replica):
+def newest_session(replica):
     """Return the Litestream wrapper for the session that a restore would read."""
     return replica.litestream(replica.sessions()[-1])

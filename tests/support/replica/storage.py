@@ -67,7 +67,7 @@ class S3:
 
 
 @asynccontextmanager
-async def an_s3_server(parent: Path) -> AsyncIterator[S3]:
+async def running_s3_server(parent: Path) -> AsyncIterator[S3]:
     directory = parent / "s3"
     directory.mkdir()
     login = {"accessKey": _ACCESS_KEY, "secretKey": _SECRET}

@@ -1,15 +1,15 @@
 """Helpers for bookings, which order tickets for several dates at once."""
 
-from tests.support.house import EVENT, strong_key
 from tests.support.payments.shop import TERMS
+from tests.support.platform import EVENT, strong_key
 
 FREE = {"categories": [{"key": "std", "title": "Course", "price": {"amount_minor": 0, "currency": "EUR"}}]}
 
 
-async def open_dates(house, capacities, slug="date", **changes):
+async def open_dates(platform, capacities, slug="date", **changes):
     """Open an event for each capacity."""
     return [
-        await house.open_event(
+        await platform.open_event(
             slug=f"{slug}-{number}", pools=[{"key": "main", "capacity": capacity}], **(FREE | changes)
         )
         for number, capacity in enumerate(capacities)
@@ -26,12 +26,12 @@ def booking(events, name="Ada", **fields):
     }
 
 
-async def book(house, body, key=""):
+async def book(platform, body, key=""):
     """Post a booking, and return the response."""
     headers = {"idempotency-key": key or strong_key()}
-    return await house.public.post("/v1/bookings", json=body, headers=headers)
+    return await platform.public.post("/v1/bookings", json=body, headers=headers)
 
 
-async def paid_dates(house, capacities, **changes):
+async def paid_dates(platform, capacities, **changes):
     """Open an event that is paid online for each capacity."""
-    return await open_dates(house, capacities, **(TERMS | {"categories": EVENT["categories"]} | changes))
+    return await open_dates(platform, capacities, **(TERMS | {"categories": EVENT["categories"]} | changes))

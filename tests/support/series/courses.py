@@ -4,20 +4,20 @@ import re
 from html import unescape
 
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series
+from tests.support.series.series import create_weekly_series
 from tests.support.series.series import dates as dates_of
 
 ADA = {"name": "Ada", "email": "ada@example.org", "payment": "at_door"}
 
 
-async def a_course(house, **changes):
+async def create_course_series(platform, **changes):
     """Create an open course, and return its series id and event ids."""
-    event = await house.open_event(**TIMES, **(PRICED | changes))
-    series = await a_series(house, event=event, only_together=True)
-    return series, [date["event"] for date in await dates_of(house, series)]
+    event = await platform.open_event(**TIMES, **(PRICED | changes))
+    series = await create_weekly_series(platform, event=event, only_together=True)
+    return series, [date["event"] for date in await dates_of(platform, series)]
 
 
-def hidden(page):
+def hidden_inputs(page):
     """Return the names and values of a page's hidden form fields."""
     pairs = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
     return {name: unescape(value) for name, value in pairs}

@@ -2,43 +2,43 @@
 
 from __future__ import annotations
 
-from tests.support.series.series import a_series, dates
+from tests.support.series.series import create_weekly_series, dates
 from veltrix.domain.notices import addressees
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
 FREE = {"categories": [{"key": "std", "title": "One evening"}]}
 
 
-async def a_course(house, **changes):
+async def create_rebookable_series(platform, **changes):
     """Create a series that allows date changes, free by default. Return its id and event ids."""
-    event = await house.open_event(
+    event = await platform.open_event(
         starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(FREE | changes)
     )
-    series = await a_series(house, event=event, changeable_until=24)
-    return series, [date["event"] for date in await dates(house, series)]
+    series = await create_weekly_series(platform, event=event, changeable_until=24)
+    return series, [date["event"] for date in await dates(platform, series)]
 
 
-async def take(house, link, event):
+async def submit_date_change(platform, link, event):
     """Submit the form that moves a registration to `event`."""
     key = "k" * 40
-    return await house.public.post(f"/r/{link}/date", content=f"key={key}&date={event}", headers=FORM)
+    return await platform.public.post(f"/r/{link}/date", content=f"key={key}&date={event}", headers=FORM)
 
 
-async def registration(house, link):
+async def registration(platform, link):
     """Fetch a registration through its holder's link."""
-    return (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+    return (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
 
 
-async def link_of(house, registration_id):
+async def link_of(platform, registration_id):
     """Return the current holder's link."""
-    stored = await house.ledger.registration(registration_id)
-    return house.signer.link(stored.id, stored.holder)
+    stored = await platform.ledger.registration(registration_id)
+    return platform.signer.link(stored.id, stored.holder)
 
 
-async def told(house, partitions=1):
+async def notice_kinds(platform, partitions=1):
     """Return (event id, notice kind) for each notice that the ledger's facts call for."""
     kinds = []
     for partition in range(partitions):
-        for numbered in await house.ledger.facts(partition, -1, 1_000):
+        for numbered in await platform.ledger.facts(partition, -1, 1_000):
             kinds += [(numbered.fact.event, notice.kind.value) for notice in addressees(numbered.fact)]
     return kinds

@@ -1,8 +1,8 @@
 """Helpers for a series with prices and refund terms."""
 
-from tests.support.house import person
 from tests.support.payments.transfers import TERMS
-from tests.support.series.date_changes import a_course, registration
+from tests.support.platform import person
+from tests.support.series.date_changes import create_rebookable_series, registration
 
 
 def ticket_type(key, price_minor, pools=("main",), **fields):
@@ -26,23 +26,23 @@ def accepted(response):
     return response.json()
 
 
-async def priced_series(house, **changes):
+async def priced_series(platform, **changes):
     """Create a series of six Tuesdays from 18 March 2031, and return its id and event ids."""
-    return await a_course(house, **PRICED | changes)
+    return await create_rebookable_series(platform, **PRICED | changes)
 
 
-async def change_event(house, event, **changes):
-    accepted(await house.organizer.patch(f"/v1/events/{event}", json=changes))
+async def change_event(platform, event, **changes):
+    accepted(await platform.organizer.patch(f"/v1/events/{event}", json=changes))
 
 
-async def paid_order(house, event, *ticket, **fields):
+async def paid_order(platform, event, *ticket, **fields):
     """Create and pay an order for `person(*ticket, **fields)`, and return its link."""
-    created = accepted(await house.register(event, person(*ticket, **fields)))
+    created = accepted(await platform.register(event, person(*ticket, **fields)))
     if total_minor := sum(seat["price"]["amount_minor"] for seat in created["registration"]["seats"]):
-        accepted(await as_staff(house, created["link"], "payments", amount_minor=total_minor))
+        accepted(await as_staff(platform, created["link"], "payments", amount_minor=total_minor))
     return created["link"]
 
 
-async def as_staff(house, link, action, **body):
-    order = await registration(house, link)
-    return await house.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)
+async def as_staff(platform, link, action, **body):
+    order = await registration(platform, link)
+    return await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)

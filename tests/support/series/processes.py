@@ -12,8 +12,8 @@ from random import Random
 
 import httpx
 
-from tests.support.house import QUICK, House
 from tests.support.money_stories.in_process import SeededEntropy, VirtualClock
+from tests.support.platform import QUICK, Platform
 from veltrix.adapters.memory import MemoryLog, MemoryReplies
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.loop import SimulatedLoop
@@ -30,10 +30,10 @@ class Process:
     """A registration process. It is killed after `writes_left` more writes of requests, if that is set."""
 
     def __init__(self, simulation):
-        self._platform, house = simulation, simulation.house
+        self._simulation, simulation = simulation, simulation.platform
         self._process = simulation.loop.begin("registration")
         self.writes_left = None
-        ports = house.externals.ports
+        ports = simulation.externals.ports
         ports = replace(
             ports,
             log=RemotePort(ports.log, self._call),
@@ -41,7 +41,7 @@ class Process:
             documents=RemotePort(ports.documents, self._call),
             replies=MemoryReplies(repr(self._process), simulation.switchboard),
         )
-        self.service = RegistrationService(replace(house.externals, ports=ports), QUICK)
+        self.service = RegistrationService(replace(simulation.externals, ports=ports), QUICK)
         self._client = httpx.AsyncClient(
             transport=httpx.ASGITransport(self.service.app), base_url="http://house"
         )
@@ -49,7 +49,7 @@ class Process:
         self.killed = simulation.loop.create_future()
 
     async def _call(self, method, *arguments, **options):
-        simulation = self._platform
+        simulation = self._simulation
         await asyncio.sleep(simulation.random.choice(DELAYS_S))
         result = await method(*arguments, **options)
         if method.__name__ in WRITES and IN_REQUEST.get() and self.writes_left is not None:
@@ -62,11 +62,13 @@ class Process:
 
     def kill(self):
         self.killed.set_result(None)
-        self._platform.loop.post(self._platform.loop.outside, 0, self._platform.loop.crash, self._process)
+        self._simulation.loop.post(
+            self._simulation.loop.outside, 0, self._simulation.loop.crash, self._process
+        )
 
     async def run(self, coroutine):
         """Run the coroutine in this process. Return its result, or None if the process is killed first."""
-        task = self._platform.loop.spawn(self._process, coroutine)
+        task = self._simulation.loop.spawn(self._process, coroutine)
         await asyncio.wait([task, self.killed], return_when=asyncio.FIRST_COMPLETED)
         return task.result() if task.done() else None
 
@@ -89,13 +91,13 @@ class RemotePort:
         return partial(self._call, member)
 
 
-class Platform:
+class Simulation:
     """The shared stores, with a main process that has no delays and finishes the others' abandoned work."""
 
     def __init__(self, loop, seed, rules_version):
         self.loop, self.random, self.switchboard = loop, Random(seed), {}
         self.provider, clock = SimulatedProvider(), VirtualClock(loop)
-        self.house = House(
+        self.platform = Platform(
             rules_version=rules_version,
             clock=clock,
             entropy=SeededEntropy(seed),
@@ -112,16 +114,16 @@ class Platform:
     async def wait_hours(self, hours):
         """Advance the clock by `hours`, and let the workers run for two minutes."""
         await asyncio.sleep(90)
-        now_s = self.house.clock.now_s
-        self.house.clock.now_s = lambda: now_s() + hours * 3600
+        now_s = self.platform.clock.now_s
+        self.platform.clock.now_s = lambda: now_s() + hours * 3600
         await asyncio.sleep(30)
 
     async def statuses(self, event):
-        listed = await self.house.organizer.get(f"/v1/events/{event}/registrations")
+        listed = await self.platform.organizer.get(f"/v1/events/{event}/registrations")
         return [item["status"] for item in listed.json()["items"]]
 
     async def taken(self, events):
-        return [(await self.house.ledger.event(event)).pools[0].taken for event in events]
+        return [(await self.platform.ledger.event(event)).pools[0].taken for event in events]
 
 
 def simulate(scenario, seed=1, rules_version=NEWEST_RULES):
@@ -129,16 +131,16 @@ def simulate(scenario, seed=1, rules_version=NEWEST_RULES):
     loop = SimulatedLoop(Random(seed))
 
     async def main():
-        simulation = Platform(loop, seed, rules_version)
-        house = simulation.house
-        await house.decide()
-        await house.service.start()
+        simulation = Simulation(loop, seed, rules_version)
+        simulation = simulation.platform
+        await simulation.decide()
+        await simulation.service.start()
         await asyncio.sleep(2)  # until the rules are adopted
-        house.organizer = house.client(await house.new_key("read", "write", "admin"))
+        simulation.organizer = simulation.client(await simulation.new_key("read", "write", "admin"))
         try:
             return await scenario(simulation)
         finally:
-            await house.pause()
+            await simulation.pause()
 
     try:
         result = loop.run(main())

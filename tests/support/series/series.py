@@ -5,41 +5,41 @@ from __future__ import annotations
 import asyncio
 
 from tests.support.clock import wall_clock
-from tests.support.house import POLL_S
+from tests.support.platform import POLL_S
 from veltrix.domain.events.local_times import instant_ms
 
 TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 
 
-async def a_series(house, **changes):
+async def create_weekly_series(platform, **changes):
     """Create a series of six Tuesdays in 2031, wait for its events, and return its id."""
-    event = changes.pop("event", None) or await house.open_event(
+    event = changes.pop("event", None) or await platform.open_event(
         slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00",
         windows=[{"opens_at": None, "closes_at": "2031-03-18T17:00:00+01:00"}],
     )  # fmt: skip
-    response = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
+    response = await platform.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
     assert response.status_code == 201, response.text
-    await settled(house, response.json()["id"])
+    await wait_for_series(platform, response.json()["id"])
     return response.json()["id"]
 
 
-async def settled(house, series):
+async def wait_for_series(platform, series):
     """Wait until all dates of a series have an event and its jobs have ended."""
     async with asyncio.timeout(30):
         while True:
-            state = (await house.organizer.get(f"/v1/series/{series}")).json()
-            jobs = (await house.organizer.get("/v1/jobs")).json()["items"]
+            state = (await platform.organizer.get(f"/v1/series/{series}")).json()
+            jobs = (await platform.organizer.get("/v1/jobs")).json()["items"]
             if not state["unmade"] and all(job["ended_at"] for job in jobs):
                 return state
             await asyncio.sleep(POLL_S)
 
 
-async def dates(house, series, **query):
-    response = await house.organizer.get(f"/v1/series/{series}/dates", params=query)
+async def dates(platform, series, **query):
+    response = await platform.organizer.get(f"/v1/series/{series}/dates", params=query)
     assert response.status_code == 200, response.text
     return response.json()["items"]
 
 
-def jump(house, local):
+def advance_clock_to(platform, local):
     """Advance the clock to a local time in Berlin."""
-    wall_clock.advance(instant_ms(local, "Europe/Berlin") - house.clock.now_ms())
+    wall_clock.advance(instant_ms(local, "Europe/Berlin") - platform.clock.now_ms())

@@ -2,7 +2,7 @@
 
 from tests.support.series.courses import ADA
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series, dates
+from tests.support.series.series import create_weekly_series, dates
 from tests.support.site.outline import Outline
 
 STANDARD = {"key": "std", "title": "Class", "pools": ["main"], "price": {"amount_minor": 2000}}
@@ -27,25 +27,25 @@ def slot_row(key, category, capacity=9):
     return {"time": "19:00", "title": key.title(), "slots": slots}
 
 
-async def three_dates(house, **changes):
+async def three_dates(platform, **changes):
     """Create a series of three dates, and return its checkout path and event ids."""
-    await house.adopted()
-    event = await house.open_event(**TIMES | PRICED | changes)
-    series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3")
-    return f"/e/acme/{series}/dates", [date["event"] for date in await dates(house, series)]
+    await platform.adopted()
+    event = await platform.open_event(**TIMES | PRICED | changes)
+    series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=3")
+    return f"/e/acme/{series}/dates", [date["event"] for date in await dates(platform, series)]
 
 
-async def details_page(house, path, selection):
+async def details_page(platform, path, selection):
     """Return the checkout's details page for a selection, for all dates of a series or for one event."""
-    return (await house.public.get(path, params={"all": "1", "step": "details"} | selection)).text
+    return (await platform.public.get(path, params={"all": "1", "step": "details"} | selection)).text
 
 
-async def submit(house, path, page, fields=None):
+async def submit(platform, path, page, fields=None):
     """Submit the page's form as Ada, and return the response."""
-    return await house.public.post(path, data=Outline(page).values | ADA | (fields or {}))
+    return await platform.public.post(path, data=Outline(page).values | ADA | (fields or {}))
 
 
-async def last_orders(house, events):
+async def last_orders(platform, events):
     """Return the latest registration of each event."""
     paths = (f"/v1/events/{event}/registrations" for event in events)
-    return [(await house.organizer.get(path)).json()["items"][-1] for path in paths]
+    return [(await platform.organizer.get(path)).json()["items"][-1] for path in paths]

@@ -3,7 +3,7 @@
 Operations covered by the scripted calls in `errands.toml` are omitted.
 """
 
-from tests.support.house import House
+from tests.support.platform import Platform
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 
@@ -57,4 +57,4 @@ def names_in(table):
 
 
 def api_router():
-    return House(console=ConsolePorts(MemoryMembers())).service.app.paths
+    return Platform(console=ConsolePorts(MemoryMembers())).service.app.paths

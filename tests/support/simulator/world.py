@@ -12,14 +12,14 @@ from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.loop import SimulatedLoop
 
 
-def a_cluster(seed: int = 1, partitions: int = 2) -> Cluster:
+def empty_cluster(seed: int = 1, partitions: int = 2) -> Cluster:
     """Create a simulated cluster without hosts."""
     cluster = Cluster(SimulatedLoop(Random(seed)), Chance(seed), partitions)
     cluster.channel = UnreliableMailbox(cluster, Random(seed))
     return cluster
 
 
-def on(cluster: Cluster, main: Callable[[], Awaitable[Any]]) -> Any:
+def run_on_cluster(cluster: Cluster, main: Callable[[], Awaitable[Any]]) -> Any:
     """Run `main` as a simulated process, and then dispose of the loop."""
 
     async def run_in_process() -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.house import House, person
+from tests.support.platform import Platform, person
 
 PDF = b"""%PDF-1.7
 % signed by a parent
@@ -39,8 +39,8 @@ def family(*seats: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[s
     return person(parent, **fields) | {"seats": list(seats)}
 
 
-async def upload(house: House, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:
-    response = await house.public.post(
+async def upload(platform: Platform, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:
+    response = await platform.public.post(
         f"/v1/events/{event}/answer-files", params={"name": name}, content=content
     )
     assert response.status_code == 200, response.text

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.house import House, person
+from tests.support.platform import Platform, person
 from tests.support.site.ticket_form import CONFERENCE
 
 ACCOUNT = {"account_holder": "Acme", "iban": "DE89370400440532013000", "bic": "COBADEFFXXX", "days": 10}
 BOB = {"category": "conf", "attendee": {"name": "Bob", "email": "bob@example.org"}}
 
 
-async def conference(house: House, *seats: dict[str, Any], **overrides: Any) -> tuple[dict[str, Any], str]:
+async def conference(
+    platform: Platform, *seats: dict[str, Any], **overrides: Any
+) -> tuple[dict[str, Any], str]:
     """Open a conference, fill its Rust workshop, and register Ada. Return her order and its page's path."""
-    event = await house.open_event(**CONFERENCE | overrides)
+    event = await platform.open_event(**CONFERENCE | overrides)
     first = person("Eve") | {"seats": [{"category": "conf", "addons": ["rust"]}]}
-    assert (await house.register(event, first)).status_code == 201
+    assert (await platform.register(event, first)).status_code == 201
     body = person("Ada") | {"seats": list(seats) or [{"category": "conf", "addons": ["rust", "eat"]}]}
-    response = await house.register(event, body)
+    response = await platform.register(event, body)
     assert response.status_code == 201, response.text
     return response.json(), f"/r/{response.json()['link']}"

@@ -7,43 +7,43 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tests.support.clock import wall_clock
-from tests.support.house import POLL_S, House, person, strong_key
+from tests.support.platform import POLL_S, Platform, person, strong_key
 
 HOUR_MS = 3_600_000
 
 
-async def open_draw(house: House, seats: int = 1, *, beacon: bool = False, **changes: Any) -> str:
+async def open_draw(platform: Platform, seats: int = 1, *, beacon: bool = False, **changes: Any) -> str:
     """Open an event whose draw closes in an hour, and return its id."""
-    closes_at = f"{datetime.fromtimestamp((house.clock.now_ms() + HOUR_MS) // 1000, UTC):%FT%TZ}"
+    closes_at = f"{datetime.fromtimestamp((platform.clock.now_ms() + HOUR_MS) // 1000, UTC):%FT%TZ}"
     pools = [{"key": "main", "capacity": seats}]
-    return await house.open_event(pools=pools, draw={"closes_at": closes_at, "beacon": beacon}, **changes)
+    return await platform.open_event(pools=pools, draw={"closes_at": closes_at, "beacon": beacon}, **changes)
 
 
-async def mail_code(house: House, registration_id: str) -> str:
-    registration = await house.ledger.registration(registration_id)
-    return house.signer.mail_code(registration.id, registration.holder, registration.person)
+async def mail_code(platform: Platform, registration_id: str) -> str:
+    registration = await platform.ledger.registration(registration_id)
+    return platform.signer.mail_code(registration.id, registration.holder, registration.person)
 
 
-async def unverified(house: House, event: str, name: str) -> tuple[str, str]:
+async def create_unverified_entry(platform: Platform, event: str, name: str) -> tuple[str, str]:
     """Enter a person, and return the entry page's path and the mailed confirmation code."""
-    entry = (await house.register(event, person(name))).json()
-    return f"/r/{entry['link']}", await mail_code(house, entry["registration"]["id"])
+    entry = (await platform.register(event, person(name))).json()
+    return f"/r/{entry['link']}", await mail_code(platform, entry["registration"]["id"])
 
 
-async def entered(house: House, event: str, name: str) -> str:
+async def create_confirmed_entry(platform: Platform, event: str, name: str) -> str:
     """Enter and confirm a person, and return the entry page's path."""
-    path, code = await unverified(house, event, name)
-    confirmed = await house.public.post(f"{path}/confirm", data={"key": strong_key(), "code": code})
+    path, code = await create_unverified_entry(platform, event, name)
+    confirmed = await platform.public.post(f"{path}/confirm", data={"key": strong_key(), "code": code})
     assert confirmed.status_code == 303, confirmed.text
     return path
 
 
-async def pass_time(house: House, event: str, until: str) -> None:
+async def pass_time(platform: Platform, event: str, until: str) -> None:
     """Skip an hour, and wait until the field named by `until` is set on the cached event's draw."""
     wall_clock.advance(HOUR_MS)
-    response = await house.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
+    response = await platform.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
     assert response.is_success, response.text
-    cache = house.service.base.event_cache
+    cache = platform.service.base.event_cache
     async with asyncio.timeout(60):
         while not getattr((await cache.find(event)).event.draw, until, None):  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)

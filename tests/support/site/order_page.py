@@ -21,9 +21,9 @@ def words_on(page):
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", main[0] if main else page)).split())
 
 
-async def read(house, path):
+async def read(platform, path):
     """Return the text of the page or dialog at this address."""
-    response = await house.public.get(path, follow_redirects=True)
+    response = await platform.public.get(path, follow_redirects=True)
     assert response.status_code == 200, response.text
     return words_on(response.text)
 
@@ -38,9 +38,9 @@ def sums(page):
     return amounts
 
 
-async def give_back_offer(house, path):
+async def cancellation_amounts(platform, path):
     """Return the amounts shown for the first option of the cancellation dialog."""
-    page = (await house.public.get(f"{path}/cancel")).text
+    page = (await platform.public.get(f"{path}/cancel")).text
     text = words_on(page.split('<div class="option">')[1])
     fee = re.search(rf"The cancellation fee is {_AMOUNT}", text)
     return sums(text) | ({"Fee": f"€{float(fee[1]):.2f}"} if fee else {})

@@ -4,11 +4,11 @@ import html
 import re
 from contextlib import asynccontextmanager
 
-from tests.support.house import a_house, strong_key
 from tests.support.invoices.business import ADDRESS, BANK, SELLER
-from tests.support.notification.mails import opened
+from tests.support.notification.mails import parse_mail
 from tests.support.notification.stage import settings, stores_of
 from tests.support.payments.shop import eventually
+from tests.support.platform import running_platform, strong_key
 from veltrix.adapters.memory.mailbox import MemoryMailbox
 from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.attachments import Attachment
@@ -35,11 +35,11 @@ class InvoiceLinks:
         return [Attachment(invoice.name, f"{invoice.name}.pdf", invoice.number) for invoice in invoices]
 
 
-class Scene:
+class TransferHarness:
     """An event with a mailbox. `seen` holds each person's pages and mails, keyed by "ada" or "bo"."""
 
-    def __init__(self, house, event, service, mailbox):
-        self.house, self.event, self.mailbox = house, event, mailbox
+    def __init__(self, platform, event, service, mailbox):
+        self.platform, self.event, self.mailbox = platform, event, mailbox
         self.seen = {"ada": [], "bo": []}
         self.has_sent_all, self._read = service.settled, set()
 
@@ -54,20 +54,20 @@ class Scene:
         for notice, mail in list(self.mailbox.sent.items()):
             if notice not in self._read:
                 self._read.add(notice)
-                name, parsed = mail.recipient.partition("@")[0], opened(mail.content)
+                name, parsed = mail.recipient.partition("@")[0], parse_mail(mail.content)
                 self.seen.setdefault(name, []).append(" ".join(parsed.text.split()))
                 if not parsed.message["subject"].startswith("Your invoice"):
                     assert name not in texts, parsed.message["subject"]
                     texts[name] = self.seen[name][-1]
         return texts
 
-    async def document_mailed(self, link, number):
+    async def wait_for_document_mail(self, link, number):
         """Wait until Ada receives a mail that links to the invoice document with this number."""
 
         async def is_mailed():
             await self.mails()
             sent = [
-                opened(mail.content).text
+                parse_mail(mail.content).text
                 for mail in self.mailbox.sent.values()
                 if mail.recipient == ADA["email"]
             ]
@@ -77,7 +77,7 @@ class Scene:
 
     async def post(self, ref, action, body=None):
         """Post an action as the holder if `ref` is a link, or as the organizer if it is an id."""
-        client = self.house.organizer if ref.startswith("reg_") else self.house.public
+        client = self.platform.organizer if ref.startswith("reg_") else self.platform.public
         path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": strong_key()}
         response = await client.post(path, json=body or {}, headers=headers)
         assert response.is_success, response.text
@@ -86,8 +86,10 @@ class Scene:
     async def page(self, name, link, language="en", dialog=""):
         """Return the text of an order page or dialog. Add the page and its dialogs to `seen[name]`."""
         for other in ("cancel", "details", "invoice"):
-            self.seen[name].append(html.unescape((await self.house.public.get(f"/r/{link}/{other}")).text))
-        response = await self.house.public.get(f"/r/{link}/{dialog}".rstrip("/"), params={"lang": language})
+            self.seen[name].append(html.unescape((await self.platform.public.get(f"/r/{link}/{other}")).text))
+        response = await self.platform.public.get(
+            f"/r/{link}/{dialog}".rstrip("/"), params={"lang": language}
+        )
         assert response.status_code == 200
         self.seen[name].append(html.unescape(response.text))
         return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", response.text)).split())
@@ -95,7 +97,7 @@ class Scene:
     async def register(self, *categories, invoice=True, **fields):
         """Register Ada, and return her registration id and link."""
         body = {"contact": ADA, "seats": [{"category": category} for category in categories]} | fields
-        response = await self.house.register(self.event, body | ({"invoice": ADDRESS} if invoice else {}))
+        response = await self.platform.register(self.event, body | ({"invoice": ADDRESS} if invoice else {}))
         assert response.is_success, response.text
         await self.mails()
         return response.json()["registration"]["id"], response.json()["link"]
@@ -110,13 +112,13 @@ class Scene:
         if way == "offer":
             path = f"/v1/offers/{(await self.post(ref, 'offers', {'seat': 1}))['offer']}/accept"
             headers = {"idempotency-key": strong_key()}
-            assert (await self.house.public.post(path, json={"contact": BO}, headers=headers)).is_success
+            assert (await self.platform.public.post(path, json={"contact": BO}, headers=headers)).is_success
         else:
             await self.post(ref, "transfer", {"contact": BO} | ({"seat": 1} if way == "seat" else {}))
         mails = await self.mails()
         assert mails.keys() == {"ada", "bo"}
         ada_link, bo_link = link_in(mails["ada"]), link_in(mails["bo"])
-        return self.house.signer.read_link(bo_link).registration, ada_link, bo_link
+        return self.platform.signer.read_link(bo_link).registration, ada_link, bo_link
 
 
 def link_in(mail):
@@ -125,26 +127,26 @@ def link_in(mail):
 
 
 @asynccontextmanager
-async def a_scene(**changes):
-    async with a_house(deciding=False) as house:
+async def transfer_harness(**changes):
+    async with running_platform(deciding=False) as platform:
         mailbox = MemoryMailbox()
         service = NotificationService(
-            notices=house.notices,
-            queries=house.ledger,
-            feed=house.feed,
-            vault=house.vault,
-            stores=stores_of(house.notices),
+            notices=platform.notices,
+            queries=platform.ledger,
+            feed=platform.feed,
+            vault=platform.vault,
+            stores=stores_of(platform.notices),
             mail=[mailbox],
-            clock=house.clock,
-            entropy=house.entropy,
+            clock=platform.clock,
+            entropy=platform.entropy,
             settings=settings(),
             attachments=InvoiceLinks(),
         )
         await service.start()
         try:
-            await house.decide()
-            await house.adopted()
-            assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-            yield Scene(house, await house.open_event(**(EVENT | changes)), service, mailbox)
+            await platform.decide()
+            await platform.adopted()
+            assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+            yield TransferHarness(platform, await platform.open_event(**(EVENT | changes)), service, mailbox)
         finally:
             await service.stop()

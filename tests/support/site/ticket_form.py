@@ -6,7 +6,7 @@ import html
 import re
 from typing import Any
 
-from tests.support.house import House
+from tests.support.platform import Platform
 from tests.support.site.outline import Outline
 
 PRICE = {"amount_minor": 10000, "currency": "EUR"}
@@ -26,26 +26,26 @@ CONFERENCE: dict[str, Any] = {
 ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "conf"}
 
 
-async def shown(house: House, path: str) -> str:
+async def fetch_html(platform: Platform, path: str) -> str:
     """Fetch a page, unescaping entities and replacing non-breaking spaces."""
-    return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
+    return html.unescape((await platform.public.get(path)).text).replace("\u00a0", " ")
 
 
-async def details(house: House, event: str, query: str = "") -> str:
+async def details(platform: Platform, event: str, query: str = "") -> str:
     """Open the event page, and return the checkout's details step for the selection in `query`."""
-    await house.public.get(f"/e/{event}")
-    return await shown(house, f"/e/{event}?step=details&{query}")
+    await platform.public.get(f"/e/{event}")
+    return await fetch_html(platform, f"/e/{event}?step=details&{query}")
 
 
-async def blank_form(house: House, event: str) -> dict[str, str]:
+async def blank_form(platform: Platform, event: str) -> dict[str, str]:
     """Return the form's hidden fields without ticket count and total, as release 0.7.0 sent them."""
-    hidden = Outline(await details(house, event)).hidden
+    hidden = Outline(await details(platform, event)).hidden
     return {name: text for name, text in hidden.items() if name not in ("total", "seats")}
 
 
-async def submitted(house: House, event: str, **fields: str) -> Any:
+async def submit_order_form(platform: Platform, event: str, **fields: str) -> Any:
     """Submit the order form as Ada, and return the response."""
-    return await house.public.post(f"/e/{event}", data=await blank_form(house, event) | ADA | fields)
+    return await platform.public.post(f"/e/{event}", data=await blank_form(platform, event) | ADA | fields)
 
 
 def words(page: str) -> str:
@@ -53,7 +53,7 @@ def words(page: str) -> str:
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", page.partition("<body")[2])).split())
 
 
-def notes(page: str) -> list[str]:
+def availability_notes(page: str) -> list[str]:
     """Return the availability note of each ticket type on an event page."""
     return re.findall(r'class="left quiet small"[^>]*>(.*?)<', page)
 
@@ -66,9 +66,9 @@ def order_button(page: str) -> str:
     return "".join(re.findall(r'id="order"[^>]*>(.*?)<', page))
 
 
-async def registrations(house: House, event: str) -> list[dict[str, Any]]:
+async def registrations(platform: Platform, event: str) -> list[dict[str, Any]]:
     """Return the event's registrations, as its organizer reads them."""
-    rows: list[dict[str, Any]] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()[
+    rows: list[dict[str, Any]] = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()[
         "items"
     ]
     return rows

@@ -15,7 +15,7 @@ from veltrix.config import load
 from veltrix.observability.metrics import Metrics
 
 
-def a_key():
+def generate_rsa_key():
     """Return a new private key and its PEM encoding."""
     key = rsa.generate_private_key(65537, 2048)
     form = serialization.PrivateFormat.PKCS8
@@ -41,8 +41,8 @@ def certificate(names, key, issuer, issuer_key, *, authority):
 
 def wallet_files(folder):
     """Write wallet certificates and keys into the folder, and return the folder."""
-    authority_key, _ = a_key()
-    key, private = a_key()
+    authority_key, _ = generate_rsa_key()
+    key, private = generate_rsa_key()
     issuer, authority = certificate(
         {NameOID.COMMON_NAME: "Authority"}, authority_key, None, authority_key, authority=True
     )

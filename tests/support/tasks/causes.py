@@ -10,19 +10,19 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
 from tests.support.draws import open_draw
-from tests.support.house import person, strong_key
 from tests.support.invitations import ADA, Host
 from tests.support.invoices.business import SELLER
-from tests.support.payments.questions import Desk
-from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.questions import EventPaymentsClient
+from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from tests.support.payments.unpaid import SALE, order
-from tests.support.restores import paused
-from tests.support.restores import restored as take_precautions
+from tests.support.platform import person, strong_key
+from tests.support.restores import simulate_restore as take_precautions
+from tests.support.restores import simulate_restore_and_pause
+from tests.support.seats import THEATRE
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.slots import DAY_TICKETS, EXAM
-from tests.support.spots import THEATRE
-from tests.support.tasks.stage import let_review, listed
+from tests.support.tasks.stage import advance_to_task_review, tasks_of_kind
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay
@@ -51,11 +51,11 @@ def starting_in(shop, **delta):
 
 
 async def register(shop, event, name="Ada"):
-    return (await shop.house.register(event, person(name))).json()["registration"]["id"]
+    return (await shop.platform.register(event, person(name))).json()["registration"]["id"]
 
 
 async def _send(shop, method, path, body=None):
-    response = await shop.house.organizer.request(method, path, json=body)
+    response = await shop.platform.organizer.request(method, path, json=body)
     assert response.is_success, response.text
 
 
@@ -64,10 +64,10 @@ def _configure(shop, **changes):
         process.reconfigure(replace(process.settings, **changes))
 
 
-async def _mail_ends(shop, channel, status, detail=""):
+async def _record_mail_result(shop, channel, status, detail=""):
     """Register a person, and record this delivery status for their confirmation mail."""
-    notices, event = shop.house.notices, await shop.house.open_event()
-    registration = await shop.house.ledger.registration(await register(shop, event))
+    notices, event = shop.platform.notices, await shop.platform.open_event()
+    registration = await shop.platform.ledger.registration(await register(shop, event))
     notice = Notice(
         "ntc_1", "acme", event, 0, 1, "confirmed", registration.id, registration.person, channel, "", 0
     )
@@ -84,26 +84,26 @@ async def mail_not_set_up(shop):
 
 
 async def missing_files(shop):
-    house = shop.house
-    event = await house.open_event(**CAMP)
-    order = (await house.register(event, family(child()))).json()
+    platform = shop.platform
+    event = await platform.open_event(**CAMP)
+    order = (await platform.register(event, family(child()))).json()
     yield
-    answers = child(consent=await upload(house, event))["answers"]
+    answers = child(consent=await upload(platform, event))["answers"]
     seat = {"number": order["registration"]["seats"][0]["number"], "answers": answers}
     (
-        await house.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [seat]})
+        await platform.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [seat]})
     ).raise_for_status()
 
 
 async def uploads_full(shop):
     _configure(shop, answer_files_max_bytes=limits.ANSWER_FILE_MAX_BYTES)
-    await upload(shop.house, await shop.house.open_event(**CAMP))
+    await upload(shop.platform, await shop.platform.open_event(**CAMP))
     yield
     _configure(shop, answer_files_max_bytes=2 * limits.ANSWER_FILE_MAX_BYTES)
 
 
 async def mail_failing(shop):
-    notices = shop.house.notices
+    notices = shop.platform.notices
     assert await notices.change_target(Target(EMAIL, TargetState.OPEN))
     yield
     (target,) = await notices.targets([EMAIL])
@@ -111,13 +111,13 @@ async def mail_failing(shop):
 
 
 async def mail_waiting(shop):
-    await _mail_ends(shop, "spool", NoticeStatus.ACCEPTED, WRITTEN_TO_FILE)
+    await _record_mail_result(shop, "spool", NoticeStatus.ACCEPTED, WRITTEN_TO_FILE)
     yield
     await _send(shop, "POST", "/v1/mail-status/catch-ups")
 
 
 async def returned_mails(shop):
-    registration = await _mail_ends(shop, "smtp", NoticeStatus.REFUSED)
+    registration = await _record_mail_result(shop, "smtp", NoticeStatus.REFUSED)
     yield
     await shop.post(f"/v1/registrations/{registration}/cancel")
 
@@ -126,7 +126,7 @@ async def returned_invitations(shop):
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
 
-    host = Host(shop.house, shop.event)
+    host = Host(shop.platform, shop.event)
     host.mailbox.send = refuse
     await host.notification.start()
     await host.invite(ADA)
@@ -136,7 +136,7 @@ async def returned_invitations(shop):
 
 
 async def mail_deferred(shop):
-    notices, now_ms = shop.house.notices, shop.house.clock.now_ms()
+    notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
     await plan(notices, replace(notice(1), organizer="acme"))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
     await notices.finish([put_back(claim, "RCPT: 450", now_ms, 0)])
@@ -149,7 +149,7 @@ async def exhaust_sending_limit(shop, **sending_limits):
     """Record ten sent mails for the organizer's account, and defer another as over the limit."""
     account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
     await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
-    notices, now_ms = shop.house.notices, shop.house.clock.now_ms()
+    notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
     assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)
     await plan(notices, replace(notice(1), organizer="acme", own_account=True))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
@@ -159,8 +159,8 @@ async def exhaust_sending_limit(shop, **sending_limits):
 async def mail_over_limit(shop):
     await exhaust_sending_limit(shop, per_day=10)
     yield
-    (claim,) = await shop.house.notices.claim(shop.house.clock.now_ms(), 1, LEASE_MS)
-    await shop.house.notices.finish([result(claim, NoticeStatus.ACCEPTED)])
+    (claim,) = await shop.platform.notices.claim(shop.platform.clock.now_ms(), 1, LEASE_MS)
+    await shop.platform.notices.finish([result(claim, NoticeStatus.ACCEPTED)])
 
 
 async def inbox_failing(shop):
@@ -169,17 +169,19 @@ async def inbox_failing(shop):
 
     account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
     await _send(shop, "PUT", "/v1/mail-account", account | {"imap": {"host": "mail.example.org"}})
-    servers = shop.house.notification_ports.mail_servers
+    servers = shop.platform.notification_ports.mail_servers
     servers.read_reports = refuse
     yield
     del servers.read_reports
-    await let_review(60)
+    await advance_to_task_review(60)
 
 
 async def webhooks_disabled(shop):
-    created = await shop.house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hook"})
+    created = await shop.platform.organizer.post(
+        "/v1/endpoints", json={"url": "https://crm.example.org/hook"}
+    )
     endpoint = created.json()["endpoint"]["id"]
-    assert await shop.house.notices.change_target(Target(endpoint, TargetState.DISABLED))
+    assert await shop.platform.notices.change_target(Target(endpoint, TargetState.DISABLED))
     yield
     await _send(shop, "PATCH", f"/v1/endpoints/{endpoint}", {"enabled": False})
 
@@ -187,7 +189,7 @@ async def webhooks_disabled(shop):
 async def stalled(shop):
     for process in shop.processes:
         await process.jobs.close()
-    jobs, job = shop.house.service.jobs.records, Job("all-dates", {}, "key_1", [])
+    jobs, job = shop.platform.service.jobs.records, Job("all-dates", {}, "key_1", [])
     record = jobs.new("acme", f"job_{1:032d}", job, 1, event=shop.event, due_ms=shop.clock.now_ms())
     await jobs.add(record)
     yield
@@ -195,14 +197,14 @@ async def stalled(shop):
 
 
 async def applications(shop):
-    registration = await register(shop, await shop.house.open_event(needs_approval=True))
+    registration = await register(shop, await shop.platform.open_event(needs_approval=True))
     yield
     await shop.post(f"/v1/registrations/{registration}/approve")
 
 
 async def suspicious(shop):
-    event = await shop.house.open_event(**SALE | {"unpaid_limit": None})
-    held = [await order(shop.house, event, f"g+{number}") for number in range(4)]
+    event = await shop.platform.open_event(**SALE | {"unpaid_limit": None})
+    held = [await order(shop.platform, event, f"g+{number}") for number in range(4)]
     yield
     for response in held:
         await shop.post(f"/v1/registrations/{response.json()['registration']['id']}/cancel")
@@ -210,36 +212,36 @@ async def suspicious(shop):
 
 async def turned_away(shop):
     _configure(shop, mail_leaves=False)
-    await let_review()
-    event = await shop.house.open_event(**SALE)
+    await advance_to_task_review()
+    event = await shop.platform.open_event(**SALE)
     for number in range(30):
-        await order(shop.house, event, f"G{number}")
+        await order(shop.platform, event, f"G{number}")
     yield
     await shop.post(f"/v1/events/{event}/close")
 
 
 async def beacon_overdue(shop):
-    draw = await open_draw(shop.house)
+    draw = await open_draw(shop.platform)
     await draw.enter("Ada")
-    shop.house.beacon.is_down = True
-    await let_review(15)
-    await let_review(30)
+    shop.platform.beacon.is_down = True
+    await advance_to_task_review(15)
+    await advance_to_task_review(30)
     yield
     await shop.post(f"/v1/events/{draw.event}/draw/give-up-beacon")
 
 
 async def no_relays(shop):
-    await open_draw(shop.house)
-    shop.house.beacon.is_down = True
+    await open_draw(shop.platform)
+    shop.platform.beacon.is_down = True
     _configure(shop, has_beacon_relays=False)
     yield
     _configure(shop, has_beacon_relays=True)
-    shop.house.beacon.is_down = False
-    await let_review(15)
+    shop.platform.beacon.is_down = False
+    await advance_to_task_review(15)
 
 
 async def refunds(shop):
-    shop.event = await shop.house.open_event(payment={"online": {}})
+    shop.event = await shop.platform.open_event(payment={"online": {}})
     ada = await shop.buy("Ada")
     await shop.post(f"/v1/registrations/{ada.id}/cancel")
     yield
@@ -293,7 +295,7 @@ async def disputes_unreadable(shop):
     shop.double.dispute(ada.page)
     yield
     shop.double.unreadable_resources = ()
-    await shop.house.organizer.put("/v1/payment-account", json=shop.double.account)
+    await shop.platform.organizer.put("/v1/payment-account", json=shop.double.account)
 
 
 async def balance_unreadable(shop):
@@ -317,79 +319,83 @@ async def stop_refunds(shop):
 
 
 async def transfers_overdue(shop):
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
+    payments = EventPaymentsClient(
+        shop.platform, await shop.platform.open_event(**TERMS, transfer_grace_days=7)
+    )
     held = await payments.registered("Ada Berg")
-    await let_review(11 * 24 * 60)
+    await advance_to_task_review(11 * 24 * 60)
     yield
     await shop.post(f"/v1/registrations/{held['id']}/release")
 
 
 async def shortfalls(shop):
     """Underpay a reservation. It must not be listed as overdue, or a bulk release would cancel it."""
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
+    payments = EventPaymentsClient(
+        shop.platform, await shop.platform.open_event(**TERMS, transfer_grace_days=7)
+    )
     reference = (await payments.registered("Ada Berg"))["payment"]["reference"]
     await payments.send(f"{reference};24,00")
     await payments.answer(*await payments.questions())
-    await let_review(11 * 24 * 60)
+    await advance_to_task_review(11 * 24 * 60)
     yield
-    assert await listed(shop, "transfers_overdue") == []
+    assert await tasks_of_kind(shop, "transfers_overdue") == []
     await payments.send(f"{reference};1,00")
 
 
 async def refunds_elsewhere(shop):
     body, path = person("Ada", arrangement="paid_elsewhere"), f"/v1/events/{shop.event}/registrations"
-    order = (await shop.house.organizer.post(path, json=body)).json()["registration"]["id"]
+    order = (await shop.platform.organizer.post(path, json=body)).json()["registration"]["id"]
     await shop.post(f"/v1/registrations/{order}/cancel")
     yield
     await shop.post(f"/v1/registrations/{order}/money-returns", elsewhere=True)
 
 
 async def missing_slots(shop):
-    order = await register(shop, await shop.house.open_event(**EXAM))
+    order = await register(shop, await shop.platform.open_event(**EXAM))
     yield
     await shop.post(f"/v1/registrations/{order}/addons", seat=1, category="tour", slot="oral/1")
 
 
 async def cancelled_day_tickets(shop):
     """Cancel a day without its follow-up job, to mimic tickets that rules 12 sold for cancelled days."""
-    event = await shop.house.open_event(**DAY_TICKETS)
-    await shop.house.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
-    sold = await shop.house.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
-    base = shop.house.service.base
+    event = await shop.platform.open_event(**DAY_TICKETS)
+    await shop.platform.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
+    sold = await shop.platform.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
+    base = shop.platform.service.base
     await base.system_commands.submit_one(await base.event_cache.find(event), CancelDay("day-2", True))
     yield
     await shop.post(f"/v1/registrations/{sold.json()['registration']['id']}/cancel")
 
 
 async def unsupported_pair(shop):
-    event = await shop.house.open_event(**DAY_TICKETS, hall="A: 1-2")
+    event = await shop.platform.open_event(**DAY_TICKETS, hall="A: 1-2")
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"hall": None})
 
 
 async def unsellable_slots(shop):
-    event = await shop.house.open_event(**EXAM | {"pools": [{"key": "main", "capacity": 2}]})
+    event = await shop.platform.open_event(**EXAM | {"pools": [{"key": "main", "capacity": 2}]})
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"pools": EXAM["pools"]})
 
 
 async def unsellable_seats(shop):
     front, rear = {"key": "std", "pools": ["main"]}, {"key": "rear", "pools": ["rear"]}
-    event = await shop.house.open_event(hall="[main]\nA: 1-2\n[rear]\nB: 1-2", categories=[front])
+    event = await shop.platform.open_event(hall="[main]\nA: 1-2\n[rear]\nB: 1-2", categories=[front])
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"categories": [front, rear]})
 
 
 async def transfers_due(shop):
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
-    held = await shop.house.ledger.registration((await payments.registered("Ada Berg"))["id"])
-    await let_review((held.hold_deadline_ms - shop.clock.now_ms()) / 60_000 - 23 * 60)
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
+    held = await shop.platform.ledger.registration((await payments.registered("Ada Berg"))["id"])
+    await advance_to_task_review((held.hold_deadline_ms - shop.clock.now_ms()) / 60_000 - 23 * 60)
     yield
     await payments.send("Rent;1,00")
 
 
 async def no_reference(shop):
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
     await payments.registered("Ada Berg")
     await payments.send("Ticket Ada Berg;25,00")
     yield
@@ -397,7 +403,7 @@ async def no_reference(shop):
 
 
 async def unclear_payments(shop):
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
     await payments.send(f"{(await payments.registered('Ada Berg'))['payment']['reference']};90,00")
     yield
     await payments.answer((await payments.questions())[0], "dismiss")
@@ -421,15 +427,15 @@ async def refused_webhooks(shop):
     refusal = Document(
         "acme", "refused_webhook", "1", b"", now_ms, due_ms=now_ms, expires_ms=now_ms + 3_600_000
     )
-    await shop.house.documents.add([refusal])
+    await shop.platform.documents.add([refusal])
     yield
-    await let_review(60)
+    await advance_to_task_review(60)
 
 
 async def not_opened(shop):
     secret, shop.double.secret = shop.double.secret, "rk_live_replaced"
     ada = await shop.order("Ada")
-    await shop.house.public.post(f"/r/{ada.link}/pay", data={"key": strong_key()})
+    await shop.platform.public.post(f"/r/{ada.link}/pay", data={"key": strong_key()})
     yield
     shop.double.secret = secret
     await shop.buy("Bo")
@@ -439,14 +445,14 @@ async def refused_price(shop):
     def priced(minor):
         return {"categories": [{"key": "std", "price": {"amount_minor": minor, "currency": "EUR"}}]}
 
-    event = await shop.house.open_event(payment={"online": {}}, **priced(10))
+    event = await shop.platform.open_event(payment={"online": {}}, **priced(10))
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", priced(1000))
 
 
 async def transfers_ended(shop):
     transfer = TERMS["payment"]["transfer"] | {"ends_days": 5}
-    event = await shop.house.open_event(payment={"transfer": transfer}, **starting_in(shop, days=1))
+    event = await shop.platform.open_event(payment={"transfer": transfer}, **starting_in(shop, days=1))
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"payment": {"at_door": True}})
 
@@ -471,27 +477,27 @@ async def test_account(shop):
 
 
 async def restored(shop):
-    await paused(shop.house)
+    await simulate_restore_and_pause(shop.platform)
     yield
     await _send(shop, "POST", "/v1/restore/resolve", {"acknowledge": True})
 
 
 async def resold_seats(shop):
-    await shop.house.open_event(**THEATRE)
-    await paused(shop.house)
+    await shop.platform.open_event(**THEATRE)
+    await simulate_restore_and_pause(shop.platform)
     yield
     await _send(shop, "POST", "/v1/restore/resolve", {"acknowledge": True})
 
 
 async def paused_sales(shop):
-    await paused(shop.house, all_sales=True)
+    await simulate_restore_and_pause(shop.platform, all_sales=True)
     yield
     await _send(shop, "POST", "/v1/restore/resolve", {"resume_sales": [shop.event]})
 
 
 async def paused_draw(shop):
-    draw, base = await open_draw(shop.house), shop.house.service.base
-    await take_precautions(shop.house)
+    draw, base = await open_draw(shop.platform), shop.platform.service.base
+    await take_precautions(shop.platform)
     event = (await base.ports.queries.event(draw.event)).event
     await base.stores.restores.pause(event, Pause.DRAW, await base.stores.restores.last())
     yield
@@ -499,24 +505,24 @@ async def paused_draw(shop):
 
 
 async def statements_due(shop):
-    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
     await shop.settle()
-    await take_precautions(shop.house)
+    await take_precautions(shop.platform)
     yield
     await payments.send("Rent;1,00")
 
 
 async def invoices_lost(shop):
     await _send(shop, "PUT", "/v1/invoice-details", SELLER)
-    await take_precautions(shop.house)
+    await take_precautions(shop.platform)
     yield
-    await let_review(limits.HOLD_AFTER_RESTORE_DAYS * 24 * 60)
+    await advance_to_task_review(limits.HOLD_AFTER_RESTORE_DAYS * 24 * 60)
 
 
 async def unconfirmed_refunds(shop):
-    refund_client = Office(shop.house, await shop.house.open_event(**TERMS))
+    refund_client = RefundFileClient(shop.platform, await shop.platform.open_event(**TERMS))
     await refund_client.refund(await refund_client.paid("Ada", IBAN))
     await shop.settle()
-    await take_precautions(shop.house)
+    await take_precautions(shop.platform)
     yield
     await _send(shop, "POST", f"{refund_client.path}/transfer-refunds/confirm", {"sent": True})

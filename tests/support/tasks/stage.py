@@ -10,7 +10,7 @@ from email import message_from_bytes, policy
 import msgspec
 
 from tests.support.console.browsing import signed_in
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import restorable_shop
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.domain import limits
 from veltrix.encoding.change_webhooks import RecordChange
@@ -20,23 +20,23 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.server.service import RegistrationService
 
 
-async def let_review(minutes: float = 6) -> None:
+async def advance_to_task_review(minutes: float = 6) -> None:
     """Advance the clock, and wait for the next periodic check for tasks."""
     asyncio.get_running_loop().now_s += minutes * 60
     await asyncio.sleep(limits.TASK_POLL_S + 3)
 
 
 async def member(shop, role=Role.OWNER, events=()):
-    return await signed_in(shop.house, shop._members, role, events=events)
+    return await signed_in(shop.platform, shop._members, role, events=events)
 
 
 async def mails(shop, role=Role.OWNER):
     """Return the subjects and texts of the mails to the member with this role."""
-    house, received = shop.house, []
-    for action in await house.notification_settings.actions(0, 500):
+    platform, received = shop.platform, []
+    for action in await platform.notification_settings.actions(0, 500):
         if action.kind is AdminActionKind.DIRECT_MAIL:
             decrypted = decrypt_secret(
-                action.payload, house.notification_ports.secret_key, "acme", action.kind
+                action.payload, platform.notification_ports.secret_key, "acme", action.kind
             )
             recipient, content = msgspec.msgpack.decode(decrypted)
             if recipient == f"{role}@example.org":
@@ -47,17 +47,17 @@ async def mails(shop, role=Role.OWNER):
     return received
 
 
-async def posted(shop):
+async def webhook_tasks(shop):
     """Return the tasks in all queued webhooks."""
     return [
         task
-        for action in await shop.house.notification_settings.actions(0, 500)
+        for action in await shop.platform.notification_settings.actions(0, 500)
         if action.kind is AdminActionKind.WEBHOOK
         for task in msgspec.json.decode(action.payload, type=RecordChange).data.tasks
     ]
 
 
-async def listed(shop, kind, query=""):
+async def tasks_of_kind(shop, kind, query=""):
     return [task for task in (await shop.get(f"/v1/tasks{query}"))["tasks"] if task["kind"] == kind]
 
 
@@ -81,15 +81,17 @@ def crash_once(target, method, *, after):
 
 
 @asynccontextmanager
-async def an_organization(**event):
+async def running_organization(**event):
     """Yield a shop with two registration processes, an owner, and an endpoint for tasks."""
-    async with a_restored_shop(**event) as shop:
+    async with restorable_shop(**event) as shop:
         shop.owner = await member(shop)
         endpoint = {"url": "https://chat.example.org/hook", "format": "slack"}
-        assert (await shop.house.organizer.post("/v1/endpoints", json=endpoint)).is_success
-        ports = replace(shop.house.externals.ports, replies=MemoryReplies())
-        second = RegistrationService(replace(shop.house.externals, ports=ports), shop.house.service.settings)
-        shop.processes = shop.house.service, second
+        assert (await shop.platform.organizer.post("/v1/endpoints", json=endpoint)).is_success
+        ports = replace(shop.platform.externals.ports, replies=MemoryReplies())
+        second = RegistrationService(
+            replace(shop.platform.externals, ports=ports), shop.platform.service.settings
+        )
+        shop.processes = shop.platform.service, second
         await second.start()
         try:
             yield shop

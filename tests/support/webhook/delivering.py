@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.notification.stage import ORGANIZER, Dice, Stage, settings
+from tests.support.notification.stage import ORGANIZER, NotificationHarness, SeededRandomBytes, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
@@ -21,19 +21,19 @@ from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"k" * 32
 LOOPBACK = ("127.0.0.0/8",)
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 PAUSE_S = 0.01
 HOUR_MS = 3_600_000
 
 
 @dataclass
-class Delivering:
+class DeliveryHarness:
     """Runs a notification service that delivers the facts of `stage` as webhooks."""
 
     notices: Any
     notification_settings: Any
     timeout_s: float = 15.0
-    stage: Stage = field(default_factory=Stage)
+    stage: NotificationHarness = field(default_factory=NotificationHarness)
     service: Any = None
 
     async def start(self) -> None:
@@ -48,7 +48,7 @@ class Delivering:
             vault=self.stage.vault,
             mail=[self.stage.mailbox],
             clock=self.stage.clock,
-            entropy=Dice(),
+            entropy=SeededRandomBytes(),
             settings=settings(),
             stores=NotificationStores(self.notification_settings, self.notices, self.notices, poster, KEY),
         )
@@ -86,12 +86,12 @@ class Delivering:
         rows: list[AttemptRow] = await self.notices.attempts(delivery.notice.id)
         return rows
 
-    async def unknown(self) -> int:
+    async def count_unknown(self) -> int:
         """Count the attempts whose outcome is unknown."""
         rows = [row for delivery in await self.webhooks() for row in await self.attempts(delivery)]
         return sum(row.outcome == Sent.UNKNOWN for row in rows)
 
-    async def until_over(self, count: int, *, also: Sequence[NoticeStatus] = ()) -> list[Delivery]:
+    async def until_finished(self, count: int, *, also: Sequence[NoticeStatus] = ()) -> list[Delivery]:
         """Advance time until at least `count` webhooks exist and all are finished."""
         final_statuses = set(NoticeStatus) - OPEN | set(also)
 
@@ -112,7 +112,7 @@ class Delivering:
 
     async def until(self, condition: Any) -> None:
         """Let time pass, an hour at a step, until the condition holds."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while not await condition():
                 if not self.idle:
                     await asyncio.sleep(PAUSE_S)  # attempts end without a signal, and some take seconds
@@ -126,9 +126,9 @@ class Delivering:
 @asynccontextmanager
 async def delivering(
     notices: Any, notification_settings: Any, timeout_s: float = 15.0
-) -> AsyncIterator[Delivering]:
+) -> AsyncIterator[DeliveryHarness]:
     """Yield a running harness. The caller must close the stores."""
-    harness = Delivering(notices, notification_settings, timeout_s)
+    harness = DeliveryHarness(notices, notification_settings, timeout_s)
     await harness.stage.begin()
     await harness.start()
     try:

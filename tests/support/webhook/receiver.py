@@ -25,7 +25,7 @@ async def accept(_: web.Request) -> web.StreamResponse:
     return web.Response(status=204)
 
 
-def answer(status: int, text: str = "", **headers: str) -> Behaviour:
+def respond_with(status: int, text: str = "", **headers: str) -> Behaviour:
     """Return a handler with a fixed response. Underscores in header names become hyphens."""
     header_fields = {name.replace("_", "-"): value for name, value in headers.items()}
 
@@ -55,7 +55,7 @@ async def close_after_body(request: web.Request) -> web.StreamResponse:
     return web.Response()
 
 
-async def half_an_answer(request: web.Request) -> web.StreamResponse:
+async def truncated_response(request: web.Request) -> web.StreamResponse:
     """Send status 200 and part of the body, then close the connection."""
     response = web.StreamResponse(headers={"content-length": "100"})
     await response.prepare(request)
@@ -97,7 +97,7 @@ class Receiver:
     made_up_time: bool = False
     peers: set[object] = field(default_factory=set)
     streamed_bytes: int = 0
-    came: asyncio.Event = field(default_factory=asyncio.Event)
+    request_arrived: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
         """Record and verify a request, then delegate to `behaviour`."""
@@ -108,7 +108,7 @@ class Receiver:
         self.requests.append((headers, body))
         self.forged += not self.verified(headers, body)
         self.ids.append(headers["webhook-id"])
-        self.came.set()
+        self.request_arrived.set()
         return await self.behaviour(request)
 
     def verified(self, headers: dict[str, str], body: bytes) -> bool:
@@ -142,7 +142,9 @@ class Receiver:
 
 
 @asynccontextmanager
-async def a_receiver(behaviour: Behaviour = accept, *, made_up_time: bool = False) -> AsyncIterator[Receiver]:
+async def running_receiver(
+    behaviour: Behaviour = accept, *, made_up_time: bool = False
+) -> AsyncIterator[Receiver]:
     receiver = Receiver(behaviour, made_up_time=made_up_time)
     app = web.Application()
     app[CLOSING] = asyncio.Event()
@@ -160,7 +162,7 @@ async def a_receiver(behaviour: Behaviour = accept, *, made_up_time: bool = Fals
 
 
 @asynccontextmanager
-async def a_closing_port() -> AsyncIterator[str]:
+async def aborting_server() -> AsyncIterator[str]:
     """Yield the URL of a server that aborts every connection before reading from it."""
 
     async def close(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -6,38 +6,38 @@ from collections import Counter
 from functools import partial
 
 from tests.support.webhook import receiver as acts
-from tests.support.webhook.receiver import a_receiver as receiver_in_real_time
+from tests.support.webhook.receiver import running_receiver as receiver_in_real_time
 from veltrix.ports.notification.notices import NoticeStatus
 
 PEOPLE = ("Ada", "Grace", "Edith")
 
 
-a_receiver = partial(receiver_in_real_time, made_up_time=True)
+fake_clock_receiver = partial(receiver_in_real_time, made_up_time=True)
 
 
-class Moody:
+class FlakyHandler:
     """Fails the first two attempts of each webhook, then accepts it.
 
     If `takes` is true, a failed attempt also counts as processed.
     """
 
     def __init__(self, failure, takes: bool) -> None:
-        self.mood = failure
+        self.failure = failure
         self.takes = takes
-        self.seen: Counter[str] = Counter()
+        self.attempts: Counter[str] = Counter()
         self.taken: Counter[str] = Counter()
 
     async def __call__(self, request):
         webhook_id = request.headers["webhook-id"]
-        self.seen[webhook_id] += 1
-        if self.seen[webhook_id] > 2:
+        self.attempts[webhook_id] += 1
+        if self.attempts[webhook_id] > 2:
             self.taken[webhook_id] += 1
             return await acts.accept(request)
         self.taken[webhook_id] += self.takes
-        return await self.mood(request)
+        return await self.failure(request)
 
 
-async def three_people(harness):
+async def publish_three_registrations(harness):
     """Open an event, register three people, and publish the five resulting facts."""
     event = await harness.stage.event()
     for name in PEOPLE:
@@ -46,9 +46,9 @@ async def three_people(harness):
     return event
 
 
-async def checked(harness, receiver, flaky, fact_count):
+async def assert_delivered(harness, receiver, flaky, fact_count):
     """Assert one accepted webhook per fact, and no more duplicates than attempts with an unknown outcome."""
-    deliveries = await harness.until_over(fact_count)
+    deliveries = await harness.until_finished(fact_count)
     assert [delivery.status for delivery in deliveries] == [NoticeStatus.ACCEPTED] * fact_count
     assert [(delivery.notice.partition, delivery.notice.seq) for delivery in deliveries] == [
         (0, n + 1) for n in range(fact_count)
@@ -56,6 +56,6 @@ async def checked(harness, receiver, flaky, fact_count):
     assert receiver.forged == 0
     assert set(flaky.taken) == {delivery.notice.id for delivery in deliveries}
     duplicates = sum(count - 1 for count in flaky.taken.values())
-    assert duplicates <= await harness.unknown()
+    assert duplicates <= await harness.count_unknown()
     received = {fact["id"]: fact["type"] for fact in receiver.facts()}
     assert sorted(received) == [f"0-{n + 1}" for n in range(fact_count)]

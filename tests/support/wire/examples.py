@@ -275,15 +275,18 @@ def registration(kind: FactKind) -> Registration:
     """Return a registration as it stands after a fact of this kind."""
     status = STATUSES.get(kind, RegistrationStatus.CONFIRMED)
     held = status is RegistrationStatus.HELD
-    seats = () if status is RegistrationStatus.REFUSED else SEATS
+    tickets = () if status is RegistrationStatus.REFUSED else SEATS
     if kind is FactKind.REGISTRATION_SEAT_CANCELLED:
-        seats = (replace(SEATS[0], active=False), SEATS[1])
+        tickets = (replace(SEATS[0], active=False), SEATS[1])
     if kind is FactKind.SEAT_CHECKED_IN:
-        seats = (replace(SEATS[0], checked_in_ms=MS), SEATS[1])
+        tickets = (replace(SEATS[0], checked_in_ms=MS), SEATS[1])
     if kind is FactKind.REGISTRATION_TRANSFERRED:
-        seats = (replace(SEATS[0], holder=2, box=BOX), SEATS[1])
+        tickets = (replace(SEATS[0], holder=2, box=BOX), SEATS[1])
     if kind in ADDONS:
-        seats = (*SEATS, Ticket(9, "workshop", 5_000, "CHF", addon=AddOn(7, (1 << 48) | 1042, ADDONS[kind])))
+        tickets = (
+            *SEATS,
+            Ticket(9, "workshop", 5_000, "CHF", addon=AddOn(7, (1 << 48) | 1042, ADDONS[kind])),
+        )
     return Registration(
         id=REGISTRATION,
         event=EVENT,
@@ -291,7 +294,7 @@ def registration(kind: FactKind) -> Registration:
         status=status,
         person=ANN,
         box=BOX,
-        seats=seats,
+        seats=tickets,
         decided_ms=MS,
         changed_ms=MS,
         version=1 if held else 2,

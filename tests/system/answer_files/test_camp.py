@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 from tests.support.site.camp import CAMP
 
 QUESTIONS = [
@@ -42,10 +42,10 @@ async def choose_file(tab, seat, content, expected):
 
 async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path):
     """Uploads survive a reload and a validation error. Pages pass accessibility checks at phone width."""
-    async with a_site() as (house, url, link):
-        event = await house.open_event(**CAMP | PRICES | {"form": {}})
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event(**CAMP | PRICES | {"form": {}})
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/events/{event}/settings/questions")
@@ -53,7 +53,7 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
                 await tab.open_dialog("Add question")
                 await tab.click("More options")
                 await enter(tab, f"q{row}.", question | {"required": "1", "each": "1", "ticket.child": "1"})
-                await look(tab)
+                await check_page(tab)
                 await tab.follow("Save")
             await tab.open(f"{url}/e/{event}")
             await enter(tab, "n.", {"child": "2"})
@@ -73,17 +73,17 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
             page = await tab.run(TEXT)
             assert "age below 8" in page and "signed 0.pdf" in page and page.count("Which") == 1
             tab.errors[:] = [error for error in tab.errors if "422" not in error]
-            await look(tab)
+            await check_page(tab)
             await enter(tab, "s1.", {"q.born": "2019-03-04"})
             await tab.leave("document.getElementById('order').click()")
-            await look(tab)
+            await check_page(tab)
             assert "€360" in await tab.run(TEXT)
             order = await tab.run("location.href")
             await tab.open(f"{url}/console/events/{event}/answer-files")
             assert "1 of 2" in await tab.run(TEXT)
-            await look(tab)
+            await check_page(tab)
             await tab.leave("document.querySelector('.items a').click()")
-            await look(tab)
+            await check_page(tab)
             download = (
                 "fetch(document.querySelector('[href*=answer-files]').href).then((file) => file.text())"
             )
@@ -91,6 +91,6 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
             await tab.open(order)
             await tab.follow("Upload now")
             await choose_file(tab, 1, "%PDF-1.7", "signed 1.pdf")
-            await look(tab)
+            await check_page(tab)
             await tab.follow("Save")
             assert "missing" not in await tab.run(TEXT)

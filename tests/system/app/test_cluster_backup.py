@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cluster.running import open_event
 from tests.support.conformance.own_postgres import own_postgres
-from tests.support.moving.prepared import WAIT_S, clusters
+from tests.support.moving.prepared import WAIT_S, temporary_cluster
 from veltrix.domain import limits
 from veltrix.ops.preflight.problems import examine_problems
 
@@ -16,7 +16,7 @@ from veltrix.ops.preflight.problems import examine_problems
 @pytest.fixture
 async def cluster(tmp_path, engine_tools, kafka_broker, etcd_server):
     with own_postgres(engine_tools, archive_mode="on") as server:
-        async with clusters(tmp_path / "cluster", kafka_broker, server, etcd_server) as cluster:
+        async with temporary_cluster(tmp_path / "cluster", kafka_broker, server, etcd_server) as cluster:
             yield cluster
 
 

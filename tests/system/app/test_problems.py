@@ -19,10 +19,10 @@ import httpx
 import pytest
 
 from tests.payment_doubles.stripe import KEY
-from tests.support.e2e.running import Platform, until
+from tests.support.e2e.running import ServerProcess, until
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
-from tests.support.observability.troubles import TroubledShop, TroubledStripe, plant_stalled_jobs
+from tests.support.observability.troubles import FaultInjectingShop, FaultyStripe, plant_stalled_jobs
 from tests.support.serving import served_app
 from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.system import SystemClock, SystemEntropy
@@ -43,7 +43,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import Mismatch
 from veltrix.web.authentication import new_api_key
 
-QUICK = {
+SHORT_LIMITS = {
     "PROBLEM_CHECK_INTERVAL_S": 0.2,
     "ALERT_INTERVAL_S": 0.2,
     "ALERT_ROUNDS": 2,
@@ -59,7 +59,7 @@ class Machine:
     loaded: Loaded
     chat: Chat
     smtp: MailServer
-    stripe: TroubledStripe
+    stripe: FaultyStripe
     patch: pytest.MonkeyPatch
     url: str = ""
 
@@ -78,7 +78,7 @@ class Machine:
         key, text = new_api_key("acme", list(Scope), SystemEntropy(), SystemClock(), "shop")
         async with api_keys(self.config) as access:
             await access.add(key)
-        return closing(await asyncio.to_thread(TroubledShop, self.url, text, self.stripe))
+        return closing(await asyncio.to_thread(FaultInjectingShop, self.url, text, self.stripe))
 
     async def doctor(self):
         return await examine_all(self.loaded, DoctorOptions(self.url, canary=False), lambda _: None)
@@ -102,10 +102,10 @@ class Machine:
 @pytest.fixture
 async def machine(tmp_path, monkeypatch):
     """Run `veltrix serve` in this process, so that its intervals can be short."""
-    for name, value in QUICK.items():
+    for name, value in SHORT_LIMITS.items():
         monkeypatch.setattr(limits, name, value)
     chat = Chat()
-    with closing(TroubledStripe(prompt=True)) as stripe:
+    with closing(FaultyStripe(prompt=True)) as stripe:
         async with served_app(chat) as chat_url, serving(MailServer()) as smtp:
             settings = {
                 "HTTP_PORT": 0,
@@ -120,7 +120,7 @@ async def machine(tmp_path, monkeypatch):
                 "ALERTS_CHAT_URL": f"{chat_url}/hooks/SECRET",
                 "ALERTS_HEARTBEAT_URL": f"{chat_url}/push/SECRET?status=up",
             }
-            platform = Platform(tmp_path / "data")
+            platform = ServerProcess(tmp_path / "data")
             platform.settings = {f"VELTRIX_{name}": str(value) for name, value in settings.items()}
             for name, value in platform.environment().items():
                 monkeypatch.setenv(name, value)

@@ -14,7 +14,7 @@ Run = Callable[..., Any]
 
 
 @pytest.fixture
-def cluster(here: Run, etcd_server: str, tmp_path: Path) -> Run:
+def cluster(run_in_process: Run, etcd_server: str, tmp_path: Path) -> Run:
     """Return a runner for `veltrix cluster` commands that uses a private etcd prefix."""
     file = tmp_path / "veltrix.toml"
     prefix = sha256(str(tmp_path).encode()).hexdigest()[:16]
@@ -23,7 +23,7 @@ def cluster(here: Run, etcd_server: str, tmp_path: Path) -> Run:
         '[kafka]\nbootstrap_servers = ["127.0.0.1:1"]\n[postgres]\nhosts = ["127.0.0.1:1"]\n'
         "[http]\nrate_burst = 60000\n"
     )
-    return lambda *arguments: here("cluster", *arguments, VELTRIX_CONFIG=str(file))
+    return lambda *arguments: run_in_process("cluster", *arguments, VELTRIX_CONFIG=str(file))
 
 
 def test_each_setting_change_and_rollback_creates_a_version(cluster: Run):
@@ -68,8 +68,8 @@ def test_the_epoch_only_rises(cluster: Run):
     assert cluster("epoch", "show").stdout.startswith("Epoch 7; etcd is at revision ")
 
 
-def test_unconfigured_or_unreachable_etcd_error_names_the_setting(here: Run, tmp_path: Path):
-    result = here("cluster", "settings", "get")
+def test_unconfigured_or_unreachable_etcd_error_names_the_setting(run_in_process: Run, tmp_path: Path):
+    result = run_in_process("cluster", "settings", "get")
     assert result.returncode == 2
     assert "[etcd] endpoints" in result.stderr
     file = tmp_path / "veltrix.toml"
@@ -77,7 +77,7 @@ def test_unconfigured_or_unreachable_etcd_error_names_the_setting(here: Run, tmp
         '[etcd]\nendpoints = ["127.0.0.1:1"]\n'
         '[kafka]\nbootstrap_servers = ["127.0.0.1:1"]\n[postgres]\nhosts = ["127.0.0.1:1"]\n'
     )
-    result = here("cluster", "epoch", "show", VELTRIX_CONFIG=str(file))
+    result = run_in_process("cluster", "epoch", "show", VELTRIX_CONFIG=str(file))
     assert result.returncode == 3
     assert "127.0.0.1:1" in result.stderr
     assert "etcd.endpoints" in result.stderr

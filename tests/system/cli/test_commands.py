@@ -124,8 +124,8 @@ def test_the_deciding_process_loads_no_pages(tmp_path):
     assert result.returncode == 0, result.stderr
 
 
-def test_version_is_printed_by_command_option_and_json(here):
-    output = here("version").stdout
+def test_version_is_printed_by_command_option_and_json(run_in_process):
+    output = run_in_process("version").stdout
     assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", output)
-    assert here("--version").stdout == output
-    assert json.loads(here("version", "--json").stdout)["version"] == __version__
+    assert run_in_process("--version").stdout == output
+    assert json.loads(run_in_process("version", "--json").stdout)["version"] == __version__

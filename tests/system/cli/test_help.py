@@ -10,7 +10,7 @@ from typer.main import get_command
 from veltrix.cli.app import app, with_commands
 
 
-def test_help_lists_every_command_without_importing_it(here):
+def test_help_lists_every_command_without_importing_it(run_in_process):
     commands = get_command(app).commands
     lazy_app = get_command(with_commands(()))
     assert sorted(lazy_app.commands) == sorted(commands)

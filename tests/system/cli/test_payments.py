@@ -6,11 +6,11 @@ import json
 from contextlib import closing
 
 from tests.payment_doubles.stripe import StripeDouble
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 
 
 async def test_payments_check_matches_a_test_mode_payment_and_rejects_a_bad_date(
-    shared_platform: Platform,
+    shared_platform: ServerProcess,
 ) -> None:
     key = await shared_platform.key()
     event = await shared_platform.open_event(
@@ -38,7 +38,7 @@ async def test_payments_check_matches_a_test_mode_payment_and_rejects_a_bad_date
     assert code == 1
 
 
-async def test_an_account_check_fails_until_the_permission_is_given(platform: Platform) -> None:
+async def test_an_account_check_fails_until_the_permission_is_given(platform: ServerProcess) -> None:
     """The text names the fix, and the JSON has the transcript."""
     with closing(StripeDouble()) as double:
         await platform.stop()

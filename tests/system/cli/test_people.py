@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 
-from tests.support.e2e.running import Platform, key_of, person, veltrix
+from tests.support.e2e.running import ServerProcess, key_of, person, veltrix
 from tests.support.invoices.business import SELLER, TAXED
 
 
 async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
-    shared_platform: Platform,
+    shared_platform: ServerProcess,
 ) -> None:
     key = await shared_platform.key()
     body = person(1)
@@ -37,7 +37,7 @@ async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
     assert (code, "There is no data" in out) == (0, True)
 
 
-async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform: Platform) -> None:
+async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform: ServerProcess) -> None:
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)

@@ -18,7 +18,7 @@ from tests.support.cli.console import environment, veltrix
 TIMEOUT_S = 60
 
 
-class Serving:
+class ServeProcess:
     """A `veltrix serve` process; standard error is read line by line as its log."""
 
     def __init__(self, home, *arguments, **variables):
@@ -33,9 +33,9 @@ class Serving:
             encoding="utf-8",
         )
         self.log = []
-        self.url = self.said("serving")["url"]
+        self.url = self.wait_for_log("serving")["url"]
 
-    def said(self, message):
+    def wait_for_log(self, message):
         """Wait for the log line with this message, and return it."""
         assert self.process.stderr is not None
         for line in self.process.stderr:
@@ -58,7 +58,7 @@ def serving(tmp_path):
     started = []
 
     def start(*arguments, **variables):
-        started.append(Serving(tmp_path, *arguments, **variables))
+        started.append(ServeProcess(tmp_path, *arguments, **variables))
         return started[-1]
 
     yield start
@@ -74,7 +74,7 @@ def test_serve_without_a_terminal_prints_only_json_logs(serving, number):
     platform = serving()
     with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as response:
         assert response.status == 200
-    link = platform.said("sign_in_link")["url"]
+    link = platform.wait_for_log("sign_in_link")["url"]
     code, out = platform.stop(number)
     assert (code, out) == (0, "")
     assert link.startswith(f"{platform.url}/console/sign-in/"), "the first owner needs it"
@@ -117,7 +117,7 @@ def test_low_open_file_limit_is_logged_with_a_remedy(serving):
         VELTRIX_HTTP_HELD_REQUESTS_MAX="1000000",
         VELTRIX_HTTP_STREAMS_MAX="1000000",
     )
-    remark = platform.said("configuration_remark")["remark"]
+    remark = platform.wait_for_log("configuration_remark")["remark"]
     assert "http.held_requests_max + http.streams_max = 2,000,000" in remark
     assert "ulimit -n" in remark
 
@@ -186,18 +186,18 @@ def test_file_as_data_directory_exits_with_code_3(tmp_path):
         assert "Traceback" not in result.stderr
 
 
-def test_key_create_and_audit_work_while_the_platform_runs(here, serving):
+def test_key_create_and_audit_work_while_the_platform_runs(run_in_process, serving):
     platform = serving()
-    created = json.loads(here("key", "create", "--organizer", "acme", "--json").stdout)
+    created = json.loads(run_in_process("key", "create", "--organizer", "acme", "--json").stdout)
     request = urllib.request.Request(
         f"{platform.url}/v1/events", headers={"authorization": f"Bearer {created['key']}"}
     )
     with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
         assert json.load(response)["items"] == []
-    audited = here("audit", "--json")
+    audited = run_in_process("audit", "--json")
     assert audited.returncode == 0, audited.stderr
     assert json.loads(audited.stdout)["verdict"] == "PASS"
-    text_audit = here("audit")
+    text_audit = run_in_process("audit")
     assert text_audit.stdout.rstrip().endswith(
         "VERDICT PASS: the ledger matches the log; the journal balances; "
         "personal data and invoices can be decrypted"

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from tests.support.e2e.running import Platform, until
+from tests.support.e2e.running import ServerProcess, until
 
 
 async def test_template_can_be_saved_previewed_sent_and_removed(
-    shared_platform: Platform, tmp_path: Path
+    shared_platform: ServerProcess, tmp_path: Path
 ) -> None:
     connection = ("--url", shared_platform.url, "--key", await shared_platform.key())
     text = tmp_path / "reminder.txt"
@@ -32,7 +32,7 @@ async def test_template_can_be_saved_previewed_sent_and_removed(
 
 
 async def test_template_command_errors_are_explained_without_a_traceback(
-    shared_platform: Platform, tmp_path: Path
+    shared_platform: ServerProcess, tmp_path: Path
 ) -> None:
     key = await shared_platform.key()
     connection = ("--url", shared_platform.url, "--key", key)

@@ -42,7 +42,7 @@ pytestmark = [
 ]
 
 
-class Workshop:
+class ClientWorkspace:
     """A directory with the API's description, and programs that make clients from it."""
 
     def __init__(self, directory: Path, tools: Path) -> None:
@@ -74,7 +74,7 @@ class Workshop:
         """Run a script from an npm package, and return its output."""
         return self.run(self.node, f"node_modules/{script}", *arguments)
 
-    def take(self, name: str) -> str:
+    def copy_flow(self, name: str) -> str:
         """Copy a test script next to the generated client, and return its path."""
         return str(shutil.copy(FLOWS / name, self.directory / name))
 
@@ -87,21 +87,21 @@ def server():
 
 
 @pytest.fixture
-def workshop(tmp_path: Path, server: Server) -> Workshop:
+def workspace(tmp_path: Path, server: Server) -> ClientWorkspace:
     script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
     tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
     if not (tools / "complete").exists():
         unavailable("generators of API clients are missing (make clients gets them)")
-    prepared = Workshop(tmp_path, tools)
+    prepared = ClientWorkspace(tmp_path, tools)
     (tmp_path / "openapi.json").write_bytes(httpx.get(f"{server.url}/openapi.json").content)
     return prepared
 
 
-def test_openapi_python_client_completes_the_registration_flow(workshop, server):
+def test_openapi_python_client_completes_the_registration_flow(workspace, server):
     command = ("-m", "openapi_python_client", "generate", "--path", "openapi.json", "--meta", "none")
-    output = workshop.run(workshop.python, *command, "--output-path", "generated")
+    output = workspace.run(workspace.python, *command, "--output-path", "generated")
     assert "will not be generated" not in output
-    workshop.run(workshop.python, workshop.take("openapi_python_client.py"), server.url, server.key)
+    workspace.run(workspace.python, workspace.copy_flow("openapi_python_client.py"), server.url, server.key)
 
 
 async def sell_until_killed(platform, key, event, numbers):
@@ -124,7 +124,7 @@ async def sell_until_killed(platform, key, event, numbers):
                 await platform.kill()
 
 
-async def test_documented_order_sync_matches_the_export_after_crashes(workshop, platform):
+async def test_documented_order_sync_matches_the_export_after_crashes(workspace, platform):
     """The client is generated from the core. Both the server and the example are killed during the sale."""
     (example,) = [
         block
@@ -132,19 +132,19 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workshop, 
         if "copy_orders.py" in block.info
     ]
     assert len(example.text.splitlines()) < 60
-    (workshop.directory / "copy_orders.py").write_text(example.text)
+    (workspace.directory / "copy_orders.py").write_text(example.text)
     command = ("-m", "openapi_python_client", "generate", "--url", f"{platform.url}/openapi-core.json")
-    workshop.run(workshop.python, *command, "--meta", "none", "--output-path", "veltrix_client")
+    workspace.run(workspace.python, *command, "--meta", "none", "--output-path", "veltrix_client")
     key = await platform.key()
     event = await platform.open_event(key, payment={"at_door": True}, pools=[{"key": "main", "capacity": 50}])
 
     def start_copying():
         environment = {"URL": platform.url, "KEY": key}
         return asyncio.create_subprocess_exec(
-            workshop.python,
+            workspace.python,
             "-u",
             "copy_orders.py",
-            cwd=workshop.directory,
+            cwd=workspace.directory,
             env=environment,
             stdout=subprocess.PIPE,
         )
@@ -153,7 +153,7 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workshop, 
         copier = await start_copying()
         await copier.communicate()
         assert copier.returncode == 0
-        with closing(sqlite3.connect(workshop.directory / "orders.db")) as copy:
+        with closing(sqlite3.connect(workspace.directory / "orders.db")) as copy:
             copied = [body for (body,) in copy.execute("SELECT body FROM orders")]
         exported = [json.dumps(row) for row in await platform.export(key, event)]
         assert len(exported) > 45
@@ -180,43 +180,45 @@ def by_id(rows):
     return {row["id"]: row for row in map(json.loads, texts)}
 
 
-def test_openapi_generator_client_completes_the_registration_flow(workshop, server, engine_tools: Tools):
+def test_openapi_generator_client_completes_the_registration_flow(workspace, server, engine_tools: Tools):
     try:
         java = engine_tools.kafka()[0]
     except EngineMissing as missing:
         unavailable(missing)
-    jar = workshop.run(workshop.python, "-c", GENERATOR_JAR).strip()
-    workshop.run(
+    jar = workspace.run(workspace.python, "-c", GENERATOR_JAR).strip()
+    workspace.run(
         java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar, "generate",
         "-i", "openapi.json", "-g", "python", "-o", ".", "--package-name", "generated",
         "--global-property", PARTS,
     )  # fmt: skip
-    workshop.run(workshop.python, workshop.take("openapi_generator.py"), server.url, server.key)
+    workspace.run(workspace.python, workspace.copy_flow("openapi_generator.py"), server.url, server.key)
 
 
-def test_typescript_client_compiles_strictly_and_completes_the_flow(workshop, server):
-    workshop.run_node("openapi-typescript/bin/cli.js", "openapi.json", "-o", "generated.d.ts")
-    workshop.take("openapi_fetch.ts")
+def test_typescript_client_compiles_strictly_and_completes_the_flow(workspace, server):
+    workspace.run_node("openapi-typescript/bin/cli.js", "openapi.json", "-o", "generated.d.ts")
+    workspace.copy_flow("openapi_fetch.ts")
     options = ("--strict", "--noEmitOnError", "--skipLibCheck", "--target", "es2022", "--module", "nodenext")
-    workshop.run_node("typescript/bin/tsc", *options, "openapi_fetch.ts")
-    workshop.run(workshop.node, "openapi_fetch.js", server.url, server.key)
+    workspace.run_node("typescript/bin/tsc", *options, "openapi_fetch.ts")
+    workspace.run(workspace.node, "openapi_fetch.js", server.url, server.key)
 
 
 @pytest.mark.parametrize("name", ["first_event.py", "first_event.mjs"])
-def test_the_first_event_of_a_stream_has_data(workshop, server, name):
+def test_the_first_event_of_a_stream_has_data(workspace, server, name):
     """httpx-sse and eventsource yield the seats as the first event, and nothing before."""
-    program = workshop.python if name.endswith("py") else workshop.node
+    program = workspace.python if name.endswith("py") else workspace.node
     url = f"{server.url}/v1/events/{server.event}/seats/stream"
-    first = json.loads(workshop.run(program, workshop.take(name), url))
+    first = json.loads(workspace.run(program, workspace.copy_flow(name), url))
     assert (first["event"], first["data"]["event"]) == ("seats", server.event)
 
 
-def test_redocly_reports_no_errors_or_warnings(workshop):
-    report = json.loads(workshop.run_node("@redocly/cli/bin/cli.js", "lint", "openapi.json", "--format=json"))
+def test_redocly_reports_no_errors_or_warnings(workspace):
+    report = json.loads(
+        workspace.run_node("@redocly/cli/bin/cli.js", "lint", "openapi.json", "--format=json")
+    )
     assert report["problems"] == []
 
 
-def test_spectral_reports_no_problems_or_hints(workshop):
-    (workshop.directory / ".spectral.yaml").write_text(SPECTRAL)
+def test_spectral_reports_no_problems_or_hints(workspace):
+    (workspace.directory / ".spectral.yaml").write_text(SPECTRAL)
     command = ("lint", "openapi.json", "--fail-severity=hint", "--format=json")
-    assert workshop.run_node("@stoplight/spectral-cli/dist/index.js", *command).startswith("[]")
+    assert workspace.run_node("@stoplight/spectral-cli/dist/index.js", *command).startswith("[]")

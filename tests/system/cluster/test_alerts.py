@@ -7,15 +7,15 @@ from tests.support.e2e.running import until
 from tests.support.observability.chat import Chat
 from tests.support.serving import served_app
 
-QUICK = "from veltrix.domain import limits; limits.ALERT_INTERVAL_S = 0.3"
-UNDECIDED = "partition"
+SHORT_INTERVAL_PATCH = "from veltrix.domain import limits; limits.ALERT_INTERVAL_S = 0.3"
+ALERT_KEYWORD = "partition"
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(400)
 async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(cluster, tmp_path):
     """The process that reported the processing outage exits before the outage ends."""
-    (tmp_path / "sitecustomize.py").write_text(QUICK)
+    (tmp_path / "sitecustomize.py").write_text(SHORT_INTERVAL_PATCH)
     chat = Chat()
 
     async def wait_for_alert_checks():
@@ -35,10 +35,10 @@ async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(clu
         await processing.end()
         for number, process in enumerate((second, first)):
             await register(process.watch, event, [number], wait_s=0)
-        await until(lambda: chat.about(UNDECIDED), "the alert")
+        await until(lambda: chat.about(ALERT_KEYWORD), "the alert")
         await wait_for_alert_checks()
         assert await first.end() == 0
         await wait_for_alert_checks()
-        assert chat.about(UNDECIDED) == ["Problem"]
+        assert chat.about(ALERT_KEYWORD) == ["Problem"]
         await cluster.start("processing")
-        await until(lambda: chat.about(UNDECIDED) == ["Problem", "Resolved"], "the resolution")
+        await until(lambda: chat.about(ALERT_KEYWORD) == ["Problem", "Resolved"], "the resolution")

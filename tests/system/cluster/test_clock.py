@@ -9,7 +9,14 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.support.cluster.running import START_TIMEOUT_S, Cluster, Process, open_event, register, sound
+from tests.support.cluster.running import (
+    START_TIMEOUT_S,
+    Cluster,
+    Process,
+    assert_audit_passes,
+    open_event,
+    register,
+)
 from tests.support.e2e.running import wrong_clock
 
 DAY_S = 24 * 3600
@@ -17,7 +24,7 @@ DAY_S = 24 * 3600
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 
-async def problems(process: Process) -> str:
+async def read_readiness(process: Process) -> str:
     async with httpx.AsyncClient(trust_env=False, timeout=20) as client:
         return (await client.get(f"{process.watch}/readyz")).text
 
@@ -32,7 +39,7 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
     [registration] = await cluster.start("registration", **wrong_clock(ahead))
     async with asyncio.timeout(START_TIMEOUT_S):
         for process, direction in ((ticker, "behind"), (registration, "ahead of")):
-            while f"86,400 s {direction} most others" not in await problems(process):  # noqa: ASYNC110 - see below
+            while f"86,400 s {direction} most others" not in await read_readiness(process):  # noqa: ASYNC110 - see below
                 await asyncio.sleep(0.1)  # another process can only be polled
     key = await cluster.key()
     event = await open_event(
@@ -51,4 +58,4 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
             await asyncio.sleep(0.2)
             response = await client.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
             statuses = [json.loads(line)["status"] for line in response.text.splitlines()]
-    await sound(cluster, 4)
+    await assert_audit_passes(cluster, 4)

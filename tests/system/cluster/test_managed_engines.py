@@ -10,7 +10,7 @@ from tests.support.cluster.running import open_event, register
 from tests.support.conformance.on_kafka import settings_for
 from tests.support.conformance.on_postgres import execute, settings_of
 from tests.support.conformance.own_postgres import own_postgres, pgbouncer
-from tests.support.moving.prepared import Cluster, clusters
+from tests.support.moving.prepared import Cluster, temporary_cluster
 from veltrix.adapters.kafka import prepare_topics
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client
 from veltrix.adapters.kafka.topics import Admin
@@ -51,7 +51,7 @@ async def test_cluster_sells_through_pgbouncer_with_default_settings(
     tmp_path, engine_tools, kafka_broker, postgres_server, etcd_server
 ):
     with pgbouncer(engine_tools, postgres_server) as pooler:
-        async with clusters(tmp_path / "cluster", kafka_broker, pooler, etcd_server) as cluster:
+        async with temporary_cluster(tmp_path / "cluster", kafka_broker, pooler, etcd_server) as cluster:
             await cluster.run("processing")
             url = await cluster.run("registration")
             responses = await register(url, await open_event(url, await cluster.key()), range(3))
@@ -82,7 +82,7 @@ async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_s
         await postgres.close()
 
 
-async def create_foreign_topics(settings, log_retention_ms):
+async def create_managed_topics(settings, log_retention_ms):
     """Create topics with the manual's settings, which the client may use but not change."""
     admin, topics = Admin(settings), dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
     common = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
@@ -102,8 +102,8 @@ async def create_foreign_topics(settings, log_retention_ms):
 async def test_managed_topics_are_accepted_only_with_safe_settings(tmp_path, kafka_broker):
     shape = {"partitions": 1, "replication": 1, "min_insync": 1, "reply_partitions": 1}
     safe, unsafe = settings_for(tmp_path / "safe", kafka_broker), settings_for(tmp_path, kafka_broker)
-    await create_foreign_topics(safe, "-1")
-    await create_foreign_topics(unsafe, "86400000")
+    await create_managed_topics(safe, "-1")
+    await create_managed_topics(unsafe, "86400000")
     assert [step.split()[0] for step in await prepare_topics(safe, **shape)] == ["kept"] * 3
     with pytest.raises(Mismatch, match=r"administrator to set retention\.ms=-1$"):
         await prepare_topics(unsafe, **shape)

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.support.cluster.releases import RELEASES, release_environment
-from tests.support.cluster.running import PARTITIONS, Cluster, open_event, sound
+from tests.support.cluster.running import PARTITIONS, Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import person
 from veltrix.domain.limits import NEWEST_RULES
 
@@ -31,7 +31,7 @@ async def post(client, process, path, body=None):
         await asyncio.sleep(0.1)
 
 
-async def paid_orders(client, process, key):
+async def create_paid_orders(client, process, key):
     """Return batches of paid orders of cancelled events, each with one order per partition."""
     by_partition, numbers = {}, count()
     while len(by_partition) < PARTITIONS:
@@ -46,7 +46,7 @@ async def paid_orders(client, process, key):
     return zip(*by_partition.values(), strict=True)
 
 
-async def refunds(client, process, orders):
+async def refund_orders(client, process, orders):
     """Refund a percentage of each order, and return the rules versions with the amounts that are owed."""
     results = [await post(client, process, f"{order}/money-returns", PERCENT) for order in orders]
     return {
@@ -55,7 +55,7 @@ async def refunds(client, process, orders):
     }
 
 
-async def partitions_have(cluster, expression, value):
+async def wait_for_partitions(cluster, expression, value):
     async with cluster.connect() as database:
         query = f"SELECT {expression} FROM ledger.partitions"
         while await database.fetchval(query) != value:  # noqa: ASYNC110 - other processes
@@ -79,23 +79,23 @@ async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
         await cluster.prepare()
         *_, new = await cluster.start(*KINDS)
         key = await cluster.key()
-        await partitions_have(cluster, "count(DISTINCT owner)", 2)
-        await partitions_have(cluster, "min(rules_version)", 11)
+        await wait_for_partitions(cluster, "count(DISTINCT owner)", 2)
+        await wait_for_partitions(cluster, "min(rules_version)", 11)
         headers = {"authorization": f"Bearer {key}"}
         async with httpx.AsyncClient(trust_env=False, timeout=30, headers=headers) as client:
-            first, second, third = await paid_orders(client, new, key)
-            assert await refunds(client, old, first) == {(11, PRICE)}
+            first, second, third = await create_paid_orders(client, new, key)
+            assert await refund_orders(client, old, first) == {(11, PRICE)}
 
             # The old registration process alone holds the new rules back.
             for process in old_deciders:
                 assert await process.end() == 0
             refusal = await post(client, new, f"{third[0]}/money-returns", PERCENT)
             assert refusal["type"].endswith("upgrade_in_progress")
-            assert await refunds(client, old, second) == {(11, PRICE)}
+            assert await refund_orders(client, old, second) == {(11, PRICE)}
 
             assert await old.end() == 0
-            await partitions_have(cluster, "min(rules_version)", NEWEST_RULES)
-            assert await refunds(client, new, third) == {(NEWEST_RULES, PRICE // 5)}
-        await sound(cluster, 3 * ORDERS * PARTITIONS)
+            await wait_for_partitions(cluster, "min(rules_version)", NEWEST_RULES)
+            assert await refund_orders(client, new, third) == {(NEWEST_RULES, PRICE // 5)}
+        await assert_audit_passes(cluster, 3 * ORDERS * PARTITIONS)
     finally:
         await cluster.close()

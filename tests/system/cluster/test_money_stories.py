@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from tests.support.cluster.killing import VICTIMS, Killer, Moment
-from tests.support.cluster.running import sound
-from tests.support.money_stories.on_cluster import open_stage
+from tests.support.cluster.running import assert_audit_passes
+from tests.support.money_stories.on_cluster import open_shared_cluster
 from tests.support.money_stories.steps import Step
 from tests.support.money_stories.story import Story, play
 
@@ -61,14 +61,14 @@ async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
     async def play_one(seed):
         return await play(await stage.transport(f"story{seed}"), seed, scripts[seed])
 
-    async with open_stage(cluster, killer) as stage:
+    async with open_shared_cluster(cluster, killer) as stage:
         stories = await asyncio.gather(*map(play_one, scripts))
     record_property("processes killed in stories", killer.kills.total())
     broken = [f"{story}\n  {story.steps}" for story in stories if story.violations]
     assert not broken, "\n\n".join(broken)
     assert not killer.errors
     assert {kind for kind, _ in killer.kills} == set(VICTIMS)
-    await sound(cluster, sum(len(story.steps) for story in stories))
+    await assert_audit_passes(cluster, sum(len(story.steps) for story in stories))
     return stories
 
 

@@ -19,8 +19,13 @@ from tests.payment_doubles import stripe
 from tests.support.cluster import backups
 from tests.support.cluster.selling import Selling, run_veltrix
 from tests.support.engines import unavailable
-from tests.support.observability.asking import Prometheus
-from tests.support.observability.troubles import ALERTS, TroubledShop, TroubledStripe, seconds_until_alerts
+from tests.support.observability.prometheus_server import Prometheus
+from tests.support.observability.troubles import (
+    ALERTS,
+    FaultInjectingShop,
+    FaultyStripe,
+    seconds_until_alerts,
+)
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.monitoring import Monitoring
 from veltrix.lab.cluster.plan import Profile
@@ -31,12 +36,12 @@ from veltrix.ops.cluster_files.topology import SERVICES, Kind
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1500)]
 
 OUTAGE_S = 400
-PATIENCE_S = 240
+TIMEOUT_S = 240
 
 
 @pytest.fixture(scope="module")
 def double():
-    fake_stripe = TroubledStripe(prompt=True)
+    fake_stripe = FaultyStripe(prompt=True)
     yield fake_stripe
     fake_stripe.close()
 
@@ -76,7 +81,7 @@ async def selling(cluster, double, key):
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
     double.endpoint = f"{urls[0]}/payment-notices/stripe/acme"
     async with httpx2.AsyncClient(trust_env=False) as client:
-        sale = Selling(cluster, double, Shop(client, urls, key, PATIENCE_S))
+        sale = Selling(cluster, double, Shop(client, urls, key, TIMEOUT_S))
         await sale.shop.connect_stripe(stripe.KEY, double.signing_secret)
         yield sale
     _, audit = await sale.veltrix("audit")
@@ -133,7 +138,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     await shop.call("POST", f"/v1/events/{event}/refund-files/{file['id']}/sent")
     issued = {number: name for name, link in links.items() for number in await selling.invoices(link)}
 
-    await asyncio.to_thread(backups.put_back, cluster, tmp_path)
+    await asyncio.to_thread(backups.restore_backup, cluster, tmp_path)
     double.forget_keys()
     code, report = await selling.veltrix("restore")
     assert (code, report["verdict"], report["audit"]) == (0, "OPEN", "PASS"), report
@@ -243,9 +248,9 @@ async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, ke
         path = f"{url}/v1/registrations/{course[0]}/dates/cancel"
         assert httpx2.post(path, timeout=75, trust_env=False).status_code == 503
 
-    with closing(TroubledShop(url, key, selling.double)) as troubled:
+    with closing(FaultInjectingShop(url, key, selling.double)) as troubled:
         troubled.sell_normally()
-        assert not any(map(prometheus.ask, ALERTS.values()))
+        assert not any(map(prometheus.query, ALERTS.values()))
         try:
             record_property(
                 "alerts after s", seconds_until_alerts(prometheus, troubled.provoke_all(stall_a_job))

@@ -18,16 +18,16 @@ import pytest
 from tests.support.cluster.console import Console
 from tests.support.e2e.running import EVENT, key_of, person
 from tests.support.engines import answers_http, unavailable
-from tests.support.observability.asking import Prometheus, until
+from tests.support.observability.prometheus_server import Prometheus, until
 from veltrix.lab.cluster.monitoring import SCRAPE_S, WATCHERS
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability import catalogue
 
-RATE_S = 6 * SCRAPE_S
-START_S = 420.0  # three nodes per engine start slowly on two cores
-SHOWN = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.CLUSTER_GROUPS
+RATE_WINDOW_S = 6 * SCRAPE_S
+START_TIMEOUT_S = 420.0  # three nodes per engine start slowly on two cores
+METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.CLUSTER_GROUPS
 # This cluster has no certificate, and the second metric appears only once a notice has to wait.
-UNSEEN = {
+ABSENT_METRICS = {
     "veltrix_certificate_not_after_timestamp_seconds",
     "veltrix_notices_waiting",
 }
@@ -38,7 +38,7 @@ def profile(request: pytest.FixtureRequest) -> str:
     return str(request.config.getoption("--cluster-profile"))
 
 
-def key_for(console: Console) -> str:
+def create_api_key(console: Console) -> str:
     scopes = ["--scope", "read", "--scope", "write"]
     options = ["--json", "--config", str(console.directory / "veltrix.toml")]
     command = [sys.executable, "-m", "veltrix", "key", "create", "--organizer", "acme", *scopes, *options]
@@ -46,7 +46,7 @@ def key_for(console: Console) -> str:
     return str(json.loads(result.stdout)["key"])
 
 
-async def people(url: str, key: str, stop: threading.Event) -> None:
+async def register_until_stopped(url: str, key: str, stop: threading.Event) -> None:
     """Open an event and register from eight concurrent clients, ignoring HTTP errors."""
     async with httpx.AsyncClient(base_url=url, timeout=30, trust_env=False) as client:
         organizer = {"authorization": f"Bearer {key}"}
@@ -69,10 +69,10 @@ async def people(url: str, key: str, stop: threading.Event) -> None:
 
 
 @contextmanager
-def load(url: str, key: str) -> Iterator[None]:
+def background_load(url: str, key: str) -> Iterator[None]:
     """Send registrations from a background thread while the block runs."""
     stop = threading.Event()
-    thread = threading.Thread(target=lambda: asyncio.run(people(url, key, stop)))
+    thread = threading.Thread(target=lambda: asyncio.run(register_until_stopped(url, key, stop)))
     thread.start()
     try:
         yield
@@ -86,7 +86,7 @@ def watchers(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {watcher["name"]: watcher for watcher in document["watchers"]}
 
 
-def until_told(prometheus: Prometheus, alert: str) -> None:
+def wait_for_alert(prometheus: Prometheus, alert: str) -> None:
     until(
         lambda: prometheus.alert(alert) in ("pending", "firing"),
         lambda: f"{alert}: {prometheus.targets()}",
@@ -101,28 +101,28 @@ def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
 ):
     if engine_tools.prometheus() is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
-    up = console.ask("up", "--profile", profile, timeout_s=START_S)
+    up = console.run_json("up", "--profile", profile, timeout_s=START_TIMEOUT_S)
     assert set(watchers(up)) == set(WATCHERS)
     assert watchers(up)["prometheus"]["state"] == "ready"
     prometheus = Prometheus(watchers(up)["prometheus"]["url"])
     services = {
         process["name"] for process in up["processes"] if process["kind"] not in ("etcd", "kafka", "postgres")
     }
-    with load(up["urls"][0], key_for(console)):
+    with background_load(up["urls"][0], create_api_key(console)):
         until(
             lambda: (
                 prometheus.targets() == dict.fromkeys(services, "up")
-                and not prometheus.all_unanswered(RATE_S)
+                and not prometheus.query_problems(RATE_WINDOW_S)
             ),
-            lambda: "\n".join([str(prometheus.targets()), *prometheus.all_unanswered(RATE_S)]),
+            lambda: "\n".join([str(prometheus.targets()), *prometheus.query_problems(RATE_WINDOW_S)]),
             timeout_s=180,
         )
-        assert prometheus.ill_rules() == {}
-        assert set(prometheus.unknown(SHOWN)) <= UNSEEN
-        console.ask("kill", "kafka")
-        until_told(prometheus, "VeltrixKafkaLost")
-        console.ask("kill", "processing")
-        until_told(prometheus, "VeltrixServiceGone")
-    console.ask("down")
-    assert watchers(console.ask("status", code=1))["prometheus"]["state"] == "down"
+        assert prometheus.failing_rules() == {}
+        assert set(prometheus.missing_metrics(METRIC_GROUPS)) <= ABSENT_METRICS
+        console.run_json("kill", "kafka")
+        wait_for_alert(prometheus, "VeltrixKafkaLost")
+        console.run_json("kill", "processing")
+        wait_for_alert(prometheus, "VeltrixServiceGone")
+    console.run_json("down")
+    assert watchers(console.run_json("status", code=1))["prometheus"]["state"] == "down"
     assert not answers_http(f"{prometheus.url}/-/ready")

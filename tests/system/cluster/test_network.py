@@ -23,7 +23,7 @@ from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import Tools
 
 needs_hosts = pytest.mark.usefixtures("_hosts_are_possible")
-HEAR = """
+UDP_RECEIVER = """
 import socket
 receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 receiver.bind(("0.0.0.0", 7007))
@@ -34,7 +34,7 @@ try:
 except TimeoutError:
     print("nothing")
 """
-ECHO = """
+BYTE_COUNTER = """
 import socket
 server = socket.create_server(("0.0.0.0", 7008))
 print("listening", flush=True)
@@ -45,7 +45,7 @@ while chunk := link.recv(65536):
 link.sendall(str(size).encode())
 link.close()
 """
-SAY = """
+UDP_SENDER = """
 import socket, sys, time
 sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for _ in range(5):  # the first may be lost while addresses are looked up
@@ -69,15 +69,15 @@ def network() -> Iterator[Network]:
     hosts.down()
 
 
-def heard(network: Network, source: str, target: str) -> bool:
+def can_reach(network: Network, source: str, target: str) -> bool:
     """Return whether a UDP packet from `source` reaches `target`."""
     address = next(host.address for host in network.plan.hosts if host.name == target)
     receiver = subprocess.Popen(
-        network.inside(target, [sys.executable, "-c", HEAR]), stdout=subprocess.PIPE, text=True
+        network.inside(target, [sys.executable, "-c", UDP_RECEIVER]), stdout=subprocess.PIPE, text=True
     )
     assert receiver.stdout is not None
     assert receiver.stdout.readline() == "listening\n"
-    subprocess.run(network.inside(source, [sys.executable, "-c", SAY, address]), check=True)
+    subprocess.run(network.inside(source, [sys.executable, "-c", UDP_SENDER, address]), check=True)
     output, _ = receiver.communicate(timeout=10)
     return output == "hello\n"
 
@@ -97,12 +97,12 @@ def test_cut_drops_packets_in_its_direction_until_healed(
     network.cut("host-1", way)
     assert network.state("host-1") == state
     assert network.state("host-2") == ""
-    assert heard(network, "host-2", "host-1") is to
-    assert heard(network, "host-1", "host-2") is from_
+    assert can_reach(network, "host-2", "host-1") is to
+    assert can_reach(network, "host-1", "host-2") is from_
     network.heal("host-1")
     assert network.state("host-1") == ""
-    assert heard(network, "host-2", "host-1")
-    assert heard(network, "host-1", "host-2")
+    assert can_reach(network, "host-2", "host-1")
+    assert can_reach(network, "host-1", "host-2")
 
 
 @needs_hosts
@@ -114,7 +114,7 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
         cluster.delay("host-1", 150)
         assert cluster.network.state("host-1") == "delayed"
         address = plan.hosts[0].address
-        command = cluster.network.inside("host-1", [sys.executable, "-c", ECHO])
+        command = cluster.network.inside("host-1", [sys.executable, "-c", BYTE_COUNTER])
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as echo:
             assert echo.stdout is not None
             assert echo.stdout.readline() == "listening\n"
@@ -126,7 +126,7 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
                 assert link.recv(64) == b"1000000"
         cluster.heal()
         assert cluster.network.state("host-1") == ""
-        assert heard(cluster.network, "host-2", "host-1")
+        assert can_reach(cluster.network, "host-2", "host-1")
     finally:
         cluster.heal()
         cluster.network.down()

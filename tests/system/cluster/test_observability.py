@@ -14,11 +14,11 @@ import pytest
 
 from tests.support.cluster.console import COMMAND_S, Console
 from tests.support.e2e.running import EVENT, key_of, person
-from tests.support.observability.asking import until
 from tests.support.observability.collector import collecting
+from tests.support.observability.prometheus_server import until
 
 REQUEST = "POST /v1/events/{event}/registrations"
-WHERE = {
+SERVICE_BY_SPAN = {
     REQUEST: "veltrix-registration",
     "append": "veltrix-registration",
     "wait for the decision": "veltrix-registration",
@@ -39,7 +39,7 @@ def veltrix(*arguments: str, code: int = 0) -> Any:
     return json.loads(result.stdout)
 
 
-def registered(url: str, key: str) -> tuple[str, str]:
+def register_for_new_event(url: str, key: str) -> tuple[str, str]:
     """Return the registration id and the trace id of a new registration."""
     with httpx.Client(base_url=url, timeout=30, trust_env=False) as http:
         organizer = {"authorization": f"Bearer {key}"}
@@ -52,7 +52,7 @@ def registered(url: str, key: str) -> tuple[str, str]:
         return response.json()["registration"]["id"], response.headers["x-trace-id"]
 
 
-def ticker_of(config: str) -> str:
+def ticker_state(config: str) -> str:
     """Return the ticker's state according to `veltrix doctor`."""
     command = [sys.executable, "-m", "veltrix", "doctor", "--no-canary", "--config", config, "--json"]
     result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
@@ -68,19 +68,19 @@ def test_tools_trace_a_registration_and_report_killed_processes(
     with collecting() as collector:
         monkeypatch.setenv("VELTRIX_TRACING_ENDPOINT", collector.url)
         monkeypatch.setenv("VELTRIX_TRACING_SAMPLE_RATIO", "1")
-        up = console.ask("up")
+        up = console.run_json("up")
         assert up["processes"]
         config = str(Path(console.directory) / "veltrix.toml")
         key = veltrix("key", "create", "--organizer", "acme", "--scope", "write", "--config", config)["key"]
         doctor = veltrix("doctor", "--config", config)
         assert {check["state"] for check in doctor["looks"]} <= {"well", "poor"}
         url = next(check["said"] for check in doctor["looks"] if check["name"] == "registration")
-        registration, trace_id = registered(url.rpartition(" ")[2], key)
+        registration, trace_id = register_for_new_event(url.rpartition(" ")[2], key)
         spans = collector.until(
-            lambda spans: {span.name for span in spans if span.trace_id == trace_id} >= WHERE.keys()
+            lambda spans: {span.name for span in spans if span.trace_id == trace_id} >= SERVICE_BY_SPAN.keys()
         )
     tree = {span.name: span for span in spans if span.trace_id == trace_id}
-    assert {name: span.service for name, span in tree.items()} == WHERE
+    assert {name: span.service for name, span in tree.items()} == SERVICE_BY_SPAN
     ids = {span.span_id for span in tree.values()}
     assert {span.name for span in tree.values() if span.parent_id not in ids} == {REQUEST}
     assert tree[REQUEST].parent_id == ""
@@ -103,16 +103,18 @@ def test_tools_trace_a_registration_and_report_killed_processes(
     assert {row["state"] for row in top["services"]} == {"ready"}
     assert all(row["owner"].startswith("processing") for row in top["partitions"])
     assert sum(row["next_offset"] for row in top["partitions"]) >= 3
-    console.ask("kill", "ticker-1")
+    console.run_json("kill", "ticker-1")
     top = veltrix("top", "--interval", "0.5", "--directory", str(console.directory), code=1)
     assert sum(row["state"] == "gone" for row in top["services"]) == 1
     until(  # the ticker's lease has to expire first
-        lambda: ticker_of(config) == "ill", lambda: "the doctor does not report the dead ticker", timeout_s=60
+        lambda: ticker_state(config) == "ill",
+        lambda: "the doctor does not report the dead ticker",
+        timeout_s=60,
     )
 
-    console.ask("kill", "etcd-1")
+    console.run_json("kill", "etcd-1")
     log = console.directory / "logs" / "processing-1.log"
     expected_log = '"message":"engine_silent","engine":"etcd"'
     until(lambda: expected_log in log.read_text(), log.read_text, timeout_s=60)
-    roles = {process["name"]: process["role"] for process in console.ask("status", code=1)["processes"]}
+    roles = {process["name"]: process["role"] for process in console.run_json("status", code=1)["processes"]}
     assert roles["processing-1"] == "not lease_held"

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.support.cluster.running import open_event
-from tests.support.house import strong_key
+from tests.support.platform import strong_key
 from veltrix.domain import limits
 from veltrix.lab.browsers.pages import Result, read_page
 from veltrix.lab.cluster.local import LocalCluster

@@ -16,7 +16,7 @@ import pytest
 
 from tests.payment_doubles.stripe import KEY, StripeDouble
 from tests.support.cluster.releases import RELEASES, release_environment
-from tests.support.cluster.running import Cluster, open_event, sound
+from tests.support.cluster.running import Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import until
 from veltrix.domain.limits import NEWEST_RULES
 
@@ -124,7 +124,7 @@ class Shop:
             await self.buy()
             await self.cancel()
 
-    async def goes_on(self):
+    async def wait_for_purchases(self):
         target = len(self.purchases) + BUYERS_AT_ONCE
         await until(lambda: len(self.purchases) >= target, "more purchases")
 
@@ -163,7 +163,7 @@ async def replace_processes(cluster, shop, processes, environment):
         if process.kind == "registration":
             shop.url = successors[-1].watch
         assert await process.end() == 0
-    await shop.goes_on()
+    await shop.wait_for_purchases()
     await shop.fail_a_refund()
     return successors
 
@@ -205,7 +205,7 @@ async def total_and_paid(shop, purchase):
     return balance["total_minor"], balance["paid_minor"]
 
 
-async def becomes(expected, read, *args):
+async def assert_eventually(expected, read, *args):
     """Poll until `read` returns `expected`, because a webhook is acknowledged before it is recorded."""
     for _ in range(300):
         if (actual := await read(*args)) == expected:
@@ -216,10 +216,12 @@ async def becomes(expected, read, *args):
 
 async def check_money(shop):
     await until(lambda: not shop.wrong_refunds(), "each refund, once")
-    await becomes(sum(sum(purchase.failed) for purchase in shop.purchases), owed_minor, shop)
+    await assert_eventually(sum(sum(purchase.failed) for purchase in shop.purchases), owed_minor, shop)
     for purchase in shop.purchases:
         total_minor = 2 * PRICE - purchase.cancelled * REFUND
-        await becomes((total_minor, total_minor + sum(purchase.failed)), total_and_paid, shop, purchase)
+        await assert_eventually(
+            (total_minor, total_minor + sum(purchase.failed)), total_and_paid, shop, purchase
+        )
     sums = await journal_sums(shop)
     assert sums["payment"] == 2 * PRICE * len(shop.purchases)
     assert sums["refund"] - sums["refund_failed"] == sum(
@@ -278,7 +280,7 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
             async with asyncio.TaskGroup() as buyers:
                 for _ in range(BUYERS_AT_ONCE):
                     buyers.create_task(shop.trade())
-                await shop.goes_on()
+                await shop.wait_for_purchases()
                 await shop.fail_a_refund()
                 for environment in (current, released, current):
                     await (
@@ -293,10 +295,10 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                     )
                 )[0] == 0
                 await until(lambda: shop.rules_version == NEWEST_RULES, "the new rules")
-                await shop.goes_on()
+                await shop.wait_for_purchases()
                 await shop.fail_a_refund()
                 shop.closed = True
             await check_money(shop)
-        await sound(cluster, 3 * len(shop.purchases))
+        await assert_audit_passes(cluster, 3 * len(shop.purchases))
     finally:
         await cluster.close()

@@ -11,19 +11,19 @@ import psutil
 import pytest
 
 from tests.payment_doubles import stripe
-from tests.support.cluster.running import START_TIMEOUT_S, sound
-from tests.support.e2e.buyers import BACK_MINOR, LOOKS, PAYS, REFUNDS, Buyer
+from tests.support.cluster.running import START_TIMEOUT_S, assert_audit_passes
+from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
 from tests.support.e2e.running import EVENT
 
 MOMENTS = [
-    ("registration", PAYS, "before"),
-    ("registration", PAYS, "after"),
-    ("registration", LOOKS, "after"),
-    ("registration", REFUNDS, "before"),
-    ("registration", REFUNDS, "after"),
-    ("processing", PAYS, "after"),
-    ("processing", LOOKS, "after"),
-    ("processing", REFUNDS, "after"),
+    ("registration", CREATE_SESSION, "before"),
+    ("registration", CREATE_SESSION, "after"),
+    ("registration", GET_SESSION, "after"),
+    ("registration", CREATE_REFUND, "before"),
+    ("registration", CREATE_REFUND, "after"),
+    ("processing", CREATE_SESSION, "after"),
+    ("processing", GET_SESSION, "after"),
+    ("processing", CREATE_REFUND, "after"),
 ]
 """Kill points: the kind of process, the request to the provider, and whether before or after it."""
 
@@ -96,9 +96,9 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     buyer = ClusterBuyer(cluster, double, key)
     await buyer.start("registration", "registration", "processing", "ticker")
     account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
-    await buyer.ask("PUT", "/v1/payment-account", account)
-    event = (await buyer.ask("POST", "/v1/events", EVENT | {"payment": {"online": {}}}))["id"]
-    await buyer.ask("POST", f"/v1/events/{event}/open")
+    await buyer.request("PUT", "/v1/payment-account", account)
+    event = (await buyer.request("POST", "/v1/events", EVENT | {"payment": {"online": {}}}))["id"]
+    await buyer.request("POST", f"/v1/events/{event}/open")
     supervising = asyncio.create_task(buyer.supervise())
     for number, (buyer.kind, request, step) in enumerate(MOMENTS, start=1):
         double.notices.clear()
@@ -115,9 +115,9 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
         ]
         assert [
             (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
-        ] == [("complete", BACK_MINOR)]
-    listed = await buyer.ask("GET", f"/v1/events/{event}/registrations")
+        ] == [("complete", REFUND_MINOR)]
+    listed = await buyer.request("GET", f"/v1/events/{event}/registrations")
     assert [registration["status"] for registration in listed["items"]] == ["confirmed"] * len(MOMENTS)
     supervising.cancel()
-    await sound(cluster, len(MOMENTS))
+    await assert_audit_passes(cluster, len(MOMENTS))
     double.close()

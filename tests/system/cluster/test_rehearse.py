@@ -22,7 +22,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.support.cluster.console import COMMAND_S
 from tests.support.engines import unavailable
-from tests.support.observability.asking import until
+from tests.support.observability.prometheus_server import until
 from veltrix.app.process import run_on_fast_loop
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.plan import Profile
@@ -54,7 +54,7 @@ def cluster(engine_tools: Tools) -> Iterator[LocalCluster]:
     shutil.rmtree(directory, ignore_errors=True)
 
 
-async def rehearsed(cluster, name, rehearsal):
+async def run_rehearsal(cluster, name, rehearsal):
     async with staged(cluster) as stage:
         return await rehearse(stage, BY_NAME[name], rehearsal)
 
@@ -67,7 +67,7 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
     Everybody gets one response and one notice, the ledger matches the log, and a replaced owner stops
     writing.
     """
-    result = run_on_fast_loop(rehearsed(cluster, name, SHORT))
+    result = run_on_fast_loop(run_rehearsal(cluster, name, SHORT))
     assert result.kept, (result.examples, result)
     assert result.commands > 50
     assert len(result.victims) == (len(cluster.plan.nodes) if name == "everything-kill" else 1)
@@ -83,28 +83,28 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
 def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
     short = replace(SHORT, rate_per_s=60.0, hold_share=0.06)
-    result = run_on_fast_loop(rehearsed(cluster, name, short))
+    result = run_on_fast_loop(run_rehearsal(cluster, name, short))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8
 
 
-def ready(cluster: LocalCluster) -> tuple[int, str]:
+def read_readiness(cluster: LocalCluster) -> tuple[int, str]:
     """The status of registration's `/readyz`, and the problems that it names."""
     (node,) = cluster.plan.of(Kind.REGISTRATION)
     response = httpx2.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
     return response.status_code, " ".join(entry["problem"] for entry in response.json().get("problems", []))
 
 
-def until_ready(cluster: LocalCluster, code: int, words: str = "") -> None:
+def wait_for_readiness(cluster: LocalCluster, code: int, words: str = "") -> None:
     """Wait until `/readyz` has this status and a problem that contains `words`."""
     until(
-        lambda: (report := ready(cluster))[0] == code and words in report[1],
-        lambda: str(ready(cluster)),
+        lambda: (report := read_readiness(cluster))[0] == code and words in report[1],
+        lambda: str(read_readiness(cluster)),
         timeout_s=120,
     )
 
 
-def veltrix(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_failing_command(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "veltrix", *arguments]
     if arguments[0] != "top":
         command += ["--config", str(cluster.directory / "veltrix.toml")]
@@ -113,10 +113,12 @@ def veltrix(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProce
     return result
 
 
-def named(cluster: LocalCluster) -> tuple[str, str]:
+def reported_problems(cluster: LocalCluster) -> tuple[str, str]:
     """The problems that `veltrix top` and `veltrix doctor` show."""
-    top = veltrix(cluster, "top", "--json", "--interval", "0.2", "--directory", str(cluster.directory))
-    doctor = veltrix(cluster, "doctor", "--no-canary", "--json")
+    top = run_failing_command(
+        cluster, "top", "--json", "--interval", "0.2", "--directory", str(cluster.directory)
+    )
+    doctor = run_failing_command(cluster, "doctor", "--no-canary", "--json")
     failed_checks = [check for check in json.loads(doctor.stdout)["looks"] if check["state"] == "ill"]
     return (
         " ".join(row["problem"] for row in json.loads(top.stdout)["problems"]),
@@ -129,11 +131,11 @@ def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
     """The paused broker accepts connections but never responds. The cluster recovers when it resumes."""
     brokers, registration = cluster.plan.of(Kind.KAFKA), cluster.plan.of(Kind.REGISTRATION)
     cluster.pause(brokers)
-    until_ready(cluster, 503, "0 of 1 Kafka brokers answer")
-    top, doctor = named(cluster)
+    wait_for_readiness(cluster, 503, "0 of 1 Kafka brokers answer")
+    top, doctor = reported_problems(cluster)
     assert "Kafka does not answer" in top
     assert f"the bootstrap server {brokers[0].endpoint('client')}: accepts connections, but" in doctor
-    trace = veltrix(cluster, "trace", f"reg_{0:032x}").stderr
+    trace = run_failing_command(cluster, "trace", f"reg_{0:032x}").stderr
     assert "FAIL [" not in trace
     assert "check that Kafka runs" in trace or "start Kafka's brokers" in trace
     report: list[str] = []
@@ -148,7 +150,7 @@ def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
     )
     cluster.resume(brokers)
     starting.join()
-    until_ready(cluster, 200)
+    wait_for_readiness(cluster, 200)
 
 
 @pytest.mark.timeout(600)
@@ -158,8 +160,8 @@ def test_deleted_command_topic_is_reported_by_every_tool(cluster: LocalCluster):
     before = {name: len(log.read_text().splitlines()) for name, log in logs.items()}
     admin = AdminClient({"bootstrap.servers": cluster.plan.endpoints(Kind.KAFKA)[0]})
     admin.delete_topics(["veltrix.commands"])["veltrix.commands"].result(30)
-    until_ready(cluster, 503, "the topic veltrix.commands no longer exists")
-    top, doctor = named(cluster)
+    wait_for_readiness(cluster, 503, "the topic veltrix.commands no longer exists")
+    top, doctor = reported_problems(cluster)
     assert "the topic veltrix.commands no longer exists" in top
     assert "the topic veltrix.commands: missing" in doctor
     for name, log in logs.items():

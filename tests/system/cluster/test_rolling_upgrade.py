@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.support.cluster.releases import RELEASES, release_environment
-from tests.support.cluster.running import Cluster, open_event, sound
+from tests.support.cluster.running import Cluster, assert_audit_passes, open_event
 from tests.support.e2e.running import key_of, person, until
 
 PEOPLE_AT_ONCE = 3
@@ -26,13 +26,13 @@ class Crowd:
         self.event = event
         self.urls = []
         self.registered = {}
-        self.enough = asyncio.Event()
+        self.stop = asyncio.Event()
 
-    async def come(self, first):
+    async def register_until_stopped(self, first):
         """Register people, numbered from `first`, until `stop` is set."""
         async with httpx.AsyncClient(trust_env=False, timeout=30, headers={"prefer": "wait=10"}) as client:
             for number in range(first, first + 1_000_000):
-                if self.enough.is_set():
+                if self.stop.is_set():
                     return
                 while number not in self.registered:
                     await self.register(client, number)
@@ -52,7 +52,7 @@ class Crowd:
         if response.status_code == 201:
             self.registered[number] = response.json()["registration"]["id"]
 
-    async def goes_on(self):
+    async def wait_for_registrations(self):
         target = len(self.registered) + 2 * PEOPLE_AT_ONCE
         await until(lambda: len(self.registered) >= target, "more registrations")
 
@@ -83,18 +83,18 @@ async def test_people_register_during_an_upgrade(
         crowd.urls.append(url)
         async with asyncio.TaskGroup() as people:
             for first in range(PEOPLE_AT_ONCE):
-                people.create_task(crowd.come(first * 1_000_000))
-            await crowd.goes_on()
+                people.create_task(crowd.register_until_stopped(first * 1_000_000))
+            await crowd.wait_for_registrations()
             await cluster.prepare()
-            await crowd.goes_on()
+            await crowd.wait_for_registrations()
             old += await cluster.start("ticker", **released)  # the release still starts on the new schema
             for process in old:
                 (new,) = await cluster.start(process.kind)
                 if new.kind == "registration":
                     crowd.urls.append(new.watch)
                 assert await process.end() == 0
-                await crowd.goes_on()
-            crowd.enough.set()
+                await crowd.wait_for_registrations()
+            crowd.stop.set()
         async with httpx.AsyncClient(base_url=crowd.urls[-1], trust_env=False, timeout=30) as client:
             client.headers["authorization"] = f"Bearer {key}"
             response = await client.get(
@@ -103,7 +103,7 @@ async def test_people_register_during_an_upgrade(
         assert response.text.count("\n") == len(crowd.registered) == len(set(crowd.registered.values()))
         assert all(registration in response.text for registration in crowd.registered.values())
         await until(lambda: cluster.mails() == len(crowd.registered), "a mail for everybody")
-        await sound(cluster, len(crowd.registered))
+        await assert_audit_passes(cluster, len(crowd.registered))
         empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}
         assert (
             "batch_max=77"

@@ -12,14 +12,21 @@ from email import message_from_bytes
 import httpx
 import pytest
 
-from tests.support.cluster.running import PARTITIONS, START_TIMEOUT_S, Cluster, open_event, register, sound
-from tests.support.e2e.running import told, until
+from tests.support.cluster.running import (
+    PARTITIONS,
+    START_TIMEOUT_S,
+    Cluster,
+    assert_audit_passes,
+    open_event,
+    register,
+)
+from tests.support.e2e.running import until, wait_for_notices
 from tests.support.notification.mail_server import MailServer, serving
-from tests.support.webhook.receiver import a_receiver, accept, hang
+from tests.support.webhook.receiver import accept, hang, running_receiver
 
-ALL = ("registration", "processing", "notification", "ticker")
+SERVICE_KINDS = ("registration", "processing", "notification", "ticker")
 
-NOTIFYING = """
+NOTIFICATION_CONFIG = """
 [notification]
 channel = "smtp"
 sender = "tickets@example.org"
@@ -42,7 +49,7 @@ async def test_each_service_can_stop_while_the_others_continue(cluster):
     Without notification, mails are sent later. A killed processing process is replaced by its peer.
     """
     assert (await cluster.prepare())["postgres"] == []  # a second time there is nothing to do
-    registration, processing, notification, ticker = await cluster.start(*ALL)
+    registration, processing, notification, ticker = await cluster.start(*SERVICE_KINDS)
     url = registration.watch
     for process in (registration, processing, notification, ticker):
         assert (await process.ready())["code"] == 200, process.tail
@@ -75,15 +82,19 @@ async def test_each_service_can_stop_while_the_others_continue(cluster):
     await cluster.start("notification")
     await until(lambda: cluster.mails() == 60, "60 mails")
     assert [await process.end() for process in (registration, second, ticker)] == [0, 0, 0]
-    await sound(cluster, 62)
+    await assert_audit_passes(cluster, 62)
 
 
 async def test_notices_are_resent_after_workers_are_killed_before_acknowledgement(cluster):
     """A mail or webhook may arrive again only once per attempt whose outcome is unknown."""
     server = MailServer(mute=True)
-    async with serving(server), a_receiver(hang) as receiver, httpx.AsyncClient(trust_env=False) as organizer:
+    async with (
+        serving(server),
+        running_receiver(hang) as receiver,
+        httpx.AsyncClient(trust_env=False) as organizer,
+    ):
         with cluster.file.open("a", encoding="utf-8") as file:
-            file.write(NOTIFYING.format(port=server.port))
+            file.write(NOTIFICATION_CONFIG.format(port=server.port))
         kinds = ("registration", "processing", "notification", "notification")
         registration, _, *workers = await cluster.start(*kinds)
         key = await cluster.key()
@@ -95,12 +106,14 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
         responses = await register(registration.watch, event, range(6))
         assert [response.status_code for response in responses] == [201] * 6
         async with asyncio.timeout(START_TIMEOUT_S):
-            await asyncio.gather(server.reached.wait(), receiver.came.wait())
+            await asyncio.gather(server.reached.wait(), receiver.request_arrived.wait())
         await asyncio.gather(*(worker.end(signal.SIGKILL) for worker in workers))
         server.mute, receiver.behaviour = False, accept
         server.release.set()
         await cluster.start("notification")
-        views = [view for channel in ("email", "webhook") for view in await told(organizer, channel, 6)]
+        views = [
+            view for channel in ("email", "webhook") for view in await wait_for_notices(organizer, channel, 6)
+        ]
     arrived = Counter(receiver.ids)
     for *_, mail, _ in server.accepted:
         arrived[message_from_bytes(mail)["Message-ID"][1:].partition("@")[0]] += 1
@@ -129,7 +142,7 @@ async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
         assert fetched.json()["status"] == "closed"
     (late,) = await register(api_a.watch, event, [2])
     assert late.status_code == 409, late.text
-    await sound(cluster, 5)
+    await assert_audit_passes(cluster, 5)
 
 
 async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(cluster):
@@ -149,7 +162,7 @@ async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(clu
 
 
 async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster):
-    processes = await cluster.start(*ALL)
+    processes = await cluster.start(*SERVICE_KINDS)
     code, out, err = await cluster.run("cluster", "settings", "set", "http.rate_burst=70000", "--json")
     assert code == 0, out + err
     written = datetime.now(UTC)
@@ -162,7 +175,7 @@ async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster)
             if line["message"] == "cluster_settings_applied"
         ]
 
-    await until(lambda: len(applied()) == len(ALL), "all processes")
+    await until(lambda: len(applied()) == len(SERVICE_KINDS), "all processes")
     assert max(applied()) - written < timedelta(seconds=2)
 
 

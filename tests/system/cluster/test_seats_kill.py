@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from tests.support.cluster.running import open_event
-from tests.support.spots import party
+from tests.support.seats import party
 
 PARTIES = 150
 

@@ -12,7 +12,7 @@ from tests.support.cluster.console import Console
 ENGINES = ("etcd-1", "kafka-1", "postgres-1")
 
 
-def survives(pid: int, before_s: float) -> bool:
+def is_running(pid: int, before_s: float) -> bool:
     """Return whether the process still runs, ignoring zombies and reused pids."""
     try:
         process = psutil.Process(pid)
@@ -24,26 +24,26 @@ def survives(pid: int, before_s: float) -> bool:
 @pytest.mark.timeout(300)  # on a busy machine brokers start slowly
 @pytest.mark.slow
 def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Console):
-    up = console.ask("up", "--engines")
+    up = console.run_json("up", "--engines")
     assert {
         process["name"]: process["state"] for process in up["processes"] if process["name"] in ENGINES
     } == dict.fromkeys(ENGINES, "ready")
     pids = {process["name"]: process["pid"] for process in up["processes"]}
-    second_up = console.ask("up", "--engines")
+    second_up = console.run_json("up", "--engines")
     assert {process["name"]: process["pid"] for process in second_up["processes"]} == pids
 
-    assert console.ask("pause", "etcd-1") == {"paused": ["etcd-1"]}
+    assert console.run_json("pause", "etcd-1") == {"paused": ["etcd-1"]}
     assert console.states(1)["etcd-1"] == "paused"
-    console.ask("resume", "etcd-1")
-    assert console.ask("kill", "kafka-1", "postgres") == {"killed": ["kafka-1", "postgres-1"]}
+    console.run_json("resume", "etcd-1")
+    assert console.run_json("kill", "kafka-1", "postgres") == {"killed": ["kafka-1", "postgres-1"]}
     states = console.states(1)
     assert (states["etcd-1"], states["kafka-1"], states["postgres-1"]) == ("ready", "dead", "dead")
-    assert console.ask("pause", "etcd", "kafka") == {"paused": ["etcd-1"]}  # dead processes are skipped
-    assert console.ask("resume", "all") == {"resumed": ["etcd-1"]}
+    assert console.run_json("pause", "etcd", "kafka") == {"paused": ["etcd-1"]}  # dead processes are skipped
+    assert console.run_json("resume", "all") == {"resumed": ["etcd-1"]}
     for fault in ("kill", "pause", "resume"):
         dead = console.run(fault, "kafka-1")
         assert (dead.returncode, "kafka-1 is not running" in dead.stderr) == (3, True), dead.stderr
-    console.ask("restart", "kafka-1", "postgres-1")
+    console.run_json("restart", "kafka-1", "postgres-1")
     assert all(state == "ready" for name, state in console.states(1).items() if name in ENGINES)
 
     unknown = console.run("kill", "kafka-7")
@@ -54,9 +54,9 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
     assert "no test hosts" in refused_cut.stderr
 
     before_s = time.time()
-    assert console.ask("down")["down"]
+    assert console.run_json("down")["down"]
     assert set(console.states(1).values()) == {"down"}
-    assert not [name for name in ENGINES if survives(pids[name], before_s)]
+    assert not [name for name in ENGINES if is_running(pids[name], before_s)]
 
 
 def test_status_without_a_cluster_suggests_cluster_up(console: Console):

@@ -11,13 +11,13 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cluster.guide import PUBLIC_URL, a_site, install_programs
+from tests.support.cluster.guide import PUBLIC_URL, install_programs, prepared_site
 from tests.support.cluster.machines import NAMES
 from tests.support.docs.server.debian import debian
 from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET
 from veltrix.lab.rehearsal.shop import PRICE_MINOR, Shop
 
-PATIENCE_S = 300
+TIMEOUT_S = 300
 PROMISED_LOSS_S = 60
 ARRIVAL_S = 2
 LEADING_BROKERS = """on_one /opt/veltrix/bin/python <<END
@@ -68,12 +68,12 @@ class Sale:
         async with asyncio.TaskGroup() as buyers:
             for _ in range(at_once):
                 buyers.create_task(buy_in_turn())
-            await self.continues()
+            await self.wait_for_orders()
             yield
-            await self.continues()
+            await self.wait_for_orders()
             has_ended.set()
 
-    async def continues(self):
+    async def wait_for_orders(self):
         target = len(self.orders) + 3
         await self.until(lambda: len(self.orders) >= target, "nobody could buy")
 
@@ -123,7 +123,7 @@ async def open_sale(site):
             "on_one veltrix key create --organizer acme --scope read --scope write --scope admin --json"
         )
     )["key"]
-    shop = Shop(site.client, [PUBLIC_URL], key, PATIENCE_S)
+    shop = Shop(site.client, [PUBLIC_URL], key, TIMEOUT_S)
     await shop.connect_stripe(API_KEY, SIGNING_SECRET)
     return Sale(site, shop, await shop.open_event(10_000, slug="concert"))
 
@@ -143,7 +143,7 @@ async def replace_the_primarys_machine(site, sale):
         await site.shell("on_one veltrix-host check")
     async with sale.while_people_buy():
         await asyncio.to_thread(site.machines.destroy, "c.internal")
-        await sale.continues()
+        await sale.wait_for_orders()
         await asyncio.to_thread(site.machines.boot, "c.internal")
         await site.follow("Replace a machine")
         await sale.shop.until(new_broker_leads, "the new broker leads no partition")
@@ -196,7 +196,7 @@ async def test_cluster_from_the_guide_survives_each_loss(directory, engine_tools
     """Losing a machine or an engine's data costs no order, and losing everything costs at most a minute."""
     with debian(directory / "debian") as image:
         install_programs(image, engine_tools)
-        async with a_site(directory, image) as site:
+        async with prepared_site(directory, image) as site:
             await set_up(site)
             await assert_backup_is_encrypted(site)
             sale = await open_sale(site)

@@ -14,8 +14,8 @@ import pytest
 
 from tests.support.conformance import tasks
 from tests.support.conformance.isolation_examples import LIMITS, content
-from tests.support.house import POLL_S
 from tests.support.paths import ROOT
+from tests.support.platform import POLL_S
 from veltrix.adapters.isolation import Processes, processes
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.ports.isolation import Limit, TaskFailed
@@ -94,7 +94,7 @@ async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_pa
         assert await asyncio.to_thread(opened.read) == b""
 
 
-async def worker_of(isolation, limits=WARM, text=b""):
+async def worker_pid(isolation, limits=WARM, text=b""):
     with await isolation.run(tasks.process_id, content(text), limits) as output:
         return int(output.read())
 
@@ -104,19 +104,19 @@ def test_a_warm_worker_is_reused_until_shutdown():
 
     async def serve():
         isolation = Processes(1)
-        worker = await worker_of(isolation)
+        worker = await worker_pid(isolation)
         (await isolation.run(tasks.environment, content(b"unread" * 200_000), WARM)).close()
         with await isolation.run(tasks.copy, content(b"own"), WARM) as output:
             assert output.read() == b"own"
-        assert not psutil.pid_exists(await worker_of(isolation, LIMITS))
-        assert await worker_of(isolation) == worker
+        assert not psutil.pid_exists(await worker_pid(isolation, LIMITS))
+        assert await worker_pid(isolation) == worker
         return worker
 
     assert not psutil.pid_exists(asyncio.run(serve()))
 
 
 async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
-    worker = await worker_of(Processes(1), replace(WARM, warm_s=0.01))
+    worker = await worker_pid(Processes(1), replace(WARM, warm_s=0.01))
     async with asyncio.timeout(30):
         while any(temporary.iterdir()):  # noqa: ASYNC110 - another process ends
             await asyncio.sleep(POLL_S)
@@ -125,15 +125,15 @@ async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
 
 async def test_a_worker_ends_after_a_failure_or_with_files_left():
     isolation = Processes(1)
-    worker = await worker_of(isolation)
+    worker = await worker_pid(isolation)
     with pytest.raises(TaskFailed):
         await isolation.run(tasks.fail, content(b""), WARM)
     assert not psutil.pid_exists(worker)
-    assert not psutil.pid_exists(await worker_of(isolation, text=b"file"))
+    assert not psutil.pid_exists(await worker_pid(isolation, text=b"file"))
 
 
 @pytest.mark.parametrize("limit", ["WARM_WORKER_MAX_BYTES", "WARM_WORKER_CPU_S"])
 async def test_worker_exits_after_using_its_memory_or_cpu_budget(monkeypatch, limit):
     """Otherwise earlier tasks could use up the limits of later ones."""
     monkeypatch.setattr(processes, limit, 0)
-    assert not psutil.pid_exists(await worker_of(Processes(1)))
+    assert not psutil.pid_exists(await worker_pid(Processes(1)))

@@ -4,7 +4,7 @@ from enum import Enum
 
 import pytest
 
-from tests.support.conformance.at_providers import AtDouble
+from tests.support.conformance.provider_harnesses import DoubleHarness
 from tests.support.conformance.provider_tour import tour
 
 OPERATIONS = {
@@ -27,7 +27,7 @@ OPERATIONS = {
 """The models of request and response. All lists are paged like that of payments."""
 
 
-def unknown(sent, parsed, path=""):
+def unknown_fields(sent, parsed, path=""):
     """Yield the fields and enum values that a model accepted but does not define."""
     if fields := getattr(type(parsed), "model_fields", None):
         parsed = {field.alias or name: getattr(parsed, name) for name, field in fields.items()}
@@ -36,30 +36,32 @@ def unknown(sent, parsed, path=""):
     elif isinstance(sent, dict):
         for name, value in sent.items():
             yield from (
-                unknown(value, parsed[name], f"{path}.{name}") if name in parsed else [f"{path}.{name}"]
+                unknown_fields(value, parsed[name], f"{path}.{name}")
+                if name in parsed
+                else [f"{path}.{name}"]
             )
     elif isinstance(sent, list):
         for value, item in zip(sent, parsed, strict=True):
-            yield from unknown(value, item, path)
+            yield from unknown_fields(value, item, path)
 
 
 @pytest.fixture
-async def at(tmp_path):
-    provider = await AtDouble.mollie(tmp_path)
+async def fake_mollie(tmp_path):
+    provider = await DoubleHarness.mollie(tmp_path)
     yield provider
     await provider.close()
 
 
-async def test_requests_and_responses_fit_mollies_models(at):
+async def test_requests_and_responses_fit_mollies_models(fake_mollie):
     from mollie import models
 
     faults, seen = set(), set()
-    for request, response in await tour(at):
+    for request, response in await tour(fake_mollie):
         path = "/".join("id" if number == 1 else step for number, step in enumerate(request.steps))
         seen.add(operation := f"{request.method} {path}")
         for model, body in zip(OPERATIONS[operation], (request.sent, response), strict=True):
             if model:
-                faults.update(unknown(body, getattr(models, model).model_validate(body), model))
+                faults.update(unknown_fields(body, getattr(models, model).model_validate(body), model))
     assert (faults, seen) == (set(), set(OPERATIONS))
     wrong = {"description": "", "amount": {"currency": "EUR", "value": "1.00"}, "notifyUrl": ""}
-    assert list(unknown(wrong, models.PaymentRequest.model_validate(wrong))) == [".notifyUrl"]
+    assert list(unknown_fields(wrong, models.PaymentRequest.model_validate(wrong))) == [".notifyUrl"]

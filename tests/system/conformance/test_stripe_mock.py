@@ -9,11 +9,11 @@ import re
 
 import pytest
 
-from tests.support.conformance.at_providers import AtDouble
 from tests.support.conformance.payment_examples import opening
+from tests.support.conformance.provider_harnesses import DoubleHarness
 from tests.support.conformance.provider_tour import tour
 from tests.support.engines import free_port, running, unavailable
-from tests.support.payments.account_checks import NOTICE_URL, a_check
+from tests.support.payments.account_checks import NOTICE_URL, make_check
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.check.steps import CheckRun
@@ -57,7 +57,7 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
 
     Steps of the account check that need state are expected to fail.
     """
-    provider, check, refusals = Stripe(mock), a_check(), set()
+    provider, check, refusals = Stripe(mock), make_check(), set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
     account, send = stored.opened, provider._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
@@ -94,15 +94,15 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
     assert not refusals, refusals
 
 
-def misfits(value, schema, schemas, path):
+def schema_violations(value, schema, schemas, path):
     """Unknown fields, and wrong types and enum values. Required fields are not checked: the double leaves out
     most of those that the adapter does not read."""
     if value is None:
         return [] if schema.get("nullable") else [f"{path} is null"]
     if "$ref" in schema:
-        return misfits(value, schemas[schema["$ref"].rpartition("/")[2]], schemas, path)
+        return schema_violations(value, schemas[schema["$ref"].rpartition("/")[2]], schemas, path)
     if "anyOf" in schema:
-        return min((misfits(value, option, schemas, path) for option in schema["anyOf"]), key=len)
+        return min((schema_violations(value, option, schemas, path) for option in schema["anyOf"]), key=len)
     if not isinstance(value, TYPES[schema["type"]]) or value not in schema.get("enum", [value]):
         return [f"{path} = {value}"]
     parts = [(path, item, schema["items"]) for item in value] if isinstance(value, list) else []
@@ -117,12 +117,12 @@ def misfits(value, schema, schemas, path):
     return [
         fault
         for name, item, part in parts
-        for fault in (misfits(item, part, schemas, name) if part else [f"{name} is unknown"])
+        for fault in (schema_violations(item, part, schemas, name) if part else [f"{name} is unknown"])
     ]
 
 
 async def test_fake_stripe_responses_match_the_openapi_description(description, tmp_path):
-    provider = await AtDouble.stripe(tmp_path)
+    provider = await DoubleHarness.stripe(tmp_path)
     exchanges = await tour(provider)
     await provider.close()
     faults, schemas = set(), description["components"]["schemas"]
@@ -133,6 +133,11 @@ async def test_fake_stripe_responses_match_the_openapi_description(description, 
             if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path), request.path)
         )
         content = description["paths"][path][request.method.lower()]["responses"]["200"]["content"]
-        faults.update(misfits(response, content["application/json"]["schema"], schemas, path))
+        faults.update(schema_violations(response, content["application/json"]["schema"], schemas, path))
     assert faults == set()
-    assert len(misfits({"status": "done", "sum": 1, "id": 1}, schemas["checkout.session"], schemas, "")) == 3
+    assert (
+        len(
+            schema_violations({"status": "done", "sum": 1, "id": 1}, schemas["checkout.session"], schemas, "")
+        )
+        == 3
+    )

@@ -18,15 +18,15 @@ import httpx
 import pytest
 
 from tests.support.filling.conference import CONFERENCE
-from tests.support.filling.crawl import Crawler, Page, Seen, nonsense
+from tests.support.filling.crawl import Crawler, CrawlResult, Page, has_placeholder
 from tests.support.filling.fill import fill
-from tests.support.filling.platform import Platform
-from tests.support.filling.served import URL, to_fill
+from tests.support.filling.platform import RemotePlatform
+from tests.support.filling.served import URL, empty_platform
 from veltrix.domain import limits
 from veltrix.texts import CONSOLE_LANGUAGES, DEFAULT, texts
 
 pytestmark = pytest.mark.timeout(300)  # also schedules this slow file early
-PUBLIC = (
+PUBLIC_PREFIXES = (
     "/console/sign-in",
     "/d/",
     "/door/",
@@ -42,7 +42,7 @@ PUBLIC = (
     "/u/",
 )
 """Path prefixes that the crawler of public pages follows."""
-LOST = (
+ERROR_PATHS = (
     "/nothing",
     "/e/acme/gone",
     "/r/r1gone",
@@ -54,7 +54,7 @@ LOST = (
 """Paths that respond with a 404 or 410 page."""
 READERS = ("", "owner", "viewer", "door", "phone")
 """An anonymous visitor, three members with different roles, and a check-in phone."""
-STRANGERS = (
+ENTRY_PATHS = (
     "/",
     "/console/sign-in",
     "/docs",
@@ -104,53 +104,55 @@ NOT_LINKED = {
     "/wallet/{language}/v1/passes/{type}/{serial}": "iPhones ask it for changes",
 }
 """Pages that no page or mail leads to, and why."""
-Pages = dict[tuple[str, str], Seen]
+Pages = dict[tuple[str, str], CrawlResult]
 """Crawl results by reader and language."""
 
 
 @pytest.fixture(scope="module")
-def seen(full: bool) -> tuple[Pages, set[str]]:
+def crawled(full: bool) -> tuple[Pages, set[str]]:
     """The crawl results, and all GET routes outside the API."""
-    return asyncio.run(_seen(full))
+    return asyncio.run(_crawl_all(full))
 
 
-def _reading(full: bool) -> Iterator[tuple[str, str]]:
+def _readers_and_languages(full: bool) -> Iterator[tuple[str, str]]:
     """Yield (reader, language) pairs. Even without `full`, every reader and language occurs."""
     for number, reader in enumerate(READERS):
         for language in CONSOLE_LANGUAGES if full else [CONSOLE_LANGUAGES[number % len(CONSOLE_LANGUAGES)]]:
             yield reader, language
 
 
-async def _seen(full: bool) -> tuple[Pages, set[str]]:
+async def _crawl_all(full: bool) -> tuple[Pages, set[str]]:
     with tempfile.TemporaryDirectory() as directory:
-        async with to_fill(Path(directory)) as (platform, _):
+        async with empty_platform(Path(directory)) as (platform, _):
             await fill(platform)
             router = platform.connect.router
-            console, public = Crawler(router, ("/console",)), Crawler(router, PUBLIC)
+            console, public = Crawler(router, ("/console",)), Crawler(router, PUBLIC_PREFIXES)
             pages: Pages = {}
-            for reader, language in _reading(full):
+            for reader, language in _readers_and_languages(full):
                 start_paths = [
                     question.path
                     for question in platform.questions
                     if question.who == reader and not _is_api(question.path)
                 ]
-                start_paths += [*_mailed(platform), *STRANGERS] if not reader else []
+                start_paths += [*_mailed_paths(platform), *ENTRY_PATHS] if not reader else []
                 client = platform.connect(**platform.users.get(reader, {}), **{"accept-language": language})
                 crawler = console if reader and "/console" in start_paths else public
                 pages[reader or "guest", language] = await crawler.crawl(client, start_paths)
             for language in CONSOLE_LANGUAGES:
-                pages["lost", language] = await _lost(platform.connect(**{"accept-language": language}))
+                pages["lost", language] = await _fetch_error_pages(
+                    platform.connect(**{"accept-language": language})
+                )
             await _compare_visitors(platform, pages)
             routes = {endpoint.path for endpoint in router.endpoints if "GET" in endpoint.operations}
             return pages, {route for route in routes if not _is_api(route)}
 
 
-async def _compare_visitors(platform: Platform, pages: Pages) -> None:
+async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
     """Record cacheable responses that set a cookie, or differ between a member and an anonymous visitor."""
     visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
     paths = {path for crawl in pages.values() for path in crawl.public}
     questions = {question.path for question in platform.questions}
-    compared = pages["visitors", DEFAULT] = Seen()
+    compared = pages["visitors", DEFAULT] = CrawlResult()
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
             patch.setattr(limits, f"{name}_FRESH_S", 0.0)
@@ -164,9 +166,9 @@ async def _compare_visitors(platform: Platform, pages: Pages) -> None:
                     compared.broken.append(f"{path} is public, but not the same for everybody")
 
 
-async def _lost(client: httpx.AsyncClient) -> Seen:
-    crawl = Seen()
-    for path in LOST:
+async def _fetch_error_pages(client: httpx.AsyncClient) -> CrawlResult:
+    crawl = CrawlResult()
+    for path in ERROR_PATHS:
         response = await client.get(path, headers={"accept": "text/html"})
         assert response.status_code in (404, 410), (path, response.status_code)
         crawl.pages[path] = Page(response.text)
@@ -177,7 +179,7 @@ def _is_api(path: str) -> bool:
     return path.startswith("/v1/")
 
 
-def _mailed(platform: Platform) -> Iterator[str]:
+def _mailed_paths(platform: RemotePlatform) -> Iterator[str]:
     """Yield the path of every link in the sent mails."""
     for text in platform.mails().values():
         mail = Parser(policy=policy.default).parsestr(text)
@@ -185,28 +187,28 @@ def _mailed(platform: Platform) -> Iterator[str]:
         yield from re.findall(rf"{re.escape(URL)}(/[^\s<>]+)", body.get_content())
 
 
-def test_crawl_reaches_every_route(seen):
+def test_crawl_reaches_every_route(crawled):
     """If this fails for a new page, use its feature in tests/support/filling, and link to the page."""
-    pages, routes = seen
+    pages, routes = crawled
     reached = {route for crawl in pages.values() for route in crawl.routes}
     assert sorted(routes - reached - NOT_LINKED.keys()) == []
 
 
-def test_every_link_leads_to_a_page(seen):
+def test_every_link_leads_to_a_page(crawled):
     broken = [
         f"{reader} ({language}): {problem}"
-        for (reader, language), crawl in seen[0].items()
+        for (reader, language), crawl in crawled[0].items()
         for problem in crawl.broken
     ]
     assert broken == []
 
 
-def test_cacheable_responses_are_the_same_for_every_visitor(seen):
+def test_cacheable_responses_are_the_same_for_every_visitor(crawled):
     """A proxy may serve them to anyone.
 
     Orders, previews, the console and the API (except a draw's files) must never be cacheable.
     """
-    compared = seen[0]["visitors", DEFAULT]
+    compared = crawled[0]["visitors", DEFAULT]
     assert compared.broken == []
     is_draw_file = re.compile(r"/v1/events/\w+/draw(/entries|/results)?").fullmatch
     kinds = {urlsplit(path).path.split("/")[1] for path in compared.public if not is_draw_file(path)}
@@ -215,22 +217,22 @@ def test_cacheable_responses_are_the_same_for_every_visitor(seen):
     assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))
 
 
-def test_no_page_has_a_leftover_placeholder_or_missing_text(seen):
+def test_no_page_has_a_leftover_placeholder_or_missing_text(crawled):
     catalogue_texts = {
         text for language in CONSOLE_LANGUAGES for text in _strings(texts(language, "console"))
     }
     wrong = {
         f"{text[:200]!r} on {path}"
-        for crawl in seen[0].values()
+        for crawl in crawled[0].values()
         for path, page in crawl.pages.items()
         for text in page.texts
-        if nonsense(text) and text not in catalogue_texts
+        if has_placeholder(text) and text not in catalogue_texts
     }
     assert sorted(wrong) == []
 
 
 @pytest.mark.parametrize("translated", CONSOLE_LANGUAGES[1:])
-def test_translated_pages_have_no_english(seen, translated):
+def test_translated_pages_have_no_english(crawled, translated):
     english, translations = (
         {*_strings(texts(locale, "console")), *_strings(texts(locale, "pages"))}
         for locale in (DEFAULT, translated)
@@ -238,7 +240,7 @@ def test_translated_pages_have_no_english(seen, translated):
     english_only = english - translations - {*_strings(CONFERENCE)}
     wrong = {
         f"{text!r} on {path}"
-        for (_, language), crawl in seen[0].items()
+        for (_, language), crawl in crawled[0].items()
         for path, page in crawl.pages.items()
         for text in page.texts
         if language == translated and text in english_only

@@ -6,26 +6,26 @@ import json
 
 import pytest
 
-from tests.support.console.in_browser import a_site, look
-from tests.support.house import person
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.platform import person
 from veltrix.texts import texts
 
-LONG = "Donaudampfschifffahrtsgesellschaftskapitänsmützenabzeichenfest"
-CHOOSE = """{
+LONG_WORD = "Donaudampfschifffahrtsgesellschaftskapitänsmützenabzeichenfest"
+CHOOSE_FILE = """{
   const input = document.querySelector("[type=file]");
   const chosen = new DataTransfer();
   chosen.items.add(new File([CONTENT], "people.csv"));
   input.files = chosen.files;
   input.dispatchEvent(new Event("change", { bubbles: true }));
 }"""
-FOCUSED = """{
+DESCRIBE_FOCUS = """{
   const at = document.activeElement;
   const seen = at === document.body // between the last control and the first
     || [null, "::after"].some((part) => getComputedStyle(at, part).outlineStyle !== "none");
   const name = at.ariaLabel ?? at.labels?.[0]?.textContent ?? at.textContent;
   JSON.stringify([name.trim().split("\\n")[0], seen]);
 }"""
-WAIT = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
+WAIT_UNTIL = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
 """JavaScript that polls until the condition substituted for DONE holds."""
 TABS_MAX = 60
 
@@ -35,7 +35,7 @@ TABS_MAX = 60
     ("width", "dark", "language", "title", "name", "search_text"),
     [
         (1280, False, "en", "Dev Days", "Zoë Müller", "muller"),
-        (320, True, "de", LONG, LONG, "donaudampf"),
+        (320, True, "de", LONG_WORD, LONG_WORD, "donaudampf"),
     ],
     ids=["desktop", "phone"],
 )
@@ -49,17 +49,17 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
     labels = {**texts(language, "console"), "kit": texts(language, "kit")}
     tabs = labels["tabs"]
     ticket = labels["event_tickets"]["reduced"]
-    async with a_site() as (_, _url, link):
-        await tab.look(width=width, dark=dark, language=language)
+    async with served_console() as (_, _url, link):
+        await tab.emulate(width=width, dark=dark, language=language)
         await tab.open(link)
-        await look(tab)
+        await check_page(tab)
         await tab.follow(labels["sign_in"]["button"])
-        await look(tab)
+        await check_page(tab)
         await tab.follow(labels["events"]["new"])
         await open_event(tab, labels, title)
         await tab.follow(tabs["people"])
         assert labels["people"]["nobody_yet"] in await tab.run("document.body.textContent")
-        await look(tab)
+        await check_page(tab)
         await tab.follow(tabs["settings"])
         await change_settings(tab, labels, title)
         await tab.follow(tabs["people"])
@@ -70,17 +70,17 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await tab.follow(tabs["people"])
         await open_menu(tab, labels, labels["people"]["title"])
         await tab.follow(labels["print"]["title"])
-        await look(tab)
+        await check_page(tab)
         await tab.follow(tabs["people"])
         await tab.fill({labels["people"]["search"]: search_text})
         await tab.follow(labels["people"]["find"])
-        await look(tab)
+        await check_page(tab)
         await tag_everybody(tab, labels)
         await tab.follow(tabs["people"])
         await tab.follow(name)
-        await look(tab)
+        await check_page(tab)
         await tab.open_dialog(labels["person"]["record"])
-        await look(tab)
+        await check_page(tab)
         await tab.follow(labels["person"]["record_button"])
         await tab.open_dialog(labels["person"]["record"])
         left = await tab.run("document.querySelector('[name=amount]:not([type=hidden])').value")
@@ -89,22 +89,22 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await tag_and_filter(tab, labels, tabs, name)
         await open_menu(tab, labels, ticket)
         await tab.open_dialog(labels["person"]["cancel_seat"])
-        await look(tab)
+        await check_page(tab)
         await tab.follow(labels["questions"]["cancel_person"]["button"])
         badge = await tab.run("document.querySelector('h2.big + .badge').textContent")
         assert badge == labels["standing"]["cancelled"]
         await tab.follow(tabs["door"])
-        await look(tab)
+        await check_page(tab)
         await tab.follow(tabs["overview"])
-        await look(tab)
+        await check_page(tab)
         await invite_and_make_key(tab, labels, name)
         await tab.follow(labels["nav"]["events"])
-        await look(tab)
+        await check_page(tab)
 
 
 async def test_end_time_follows_start_and_kind_unless_it_was_typed(tab):
-    async with a_site() as (_, url, link):
-        await tab.look(width=1280, dark=False, language="en")
+    async with served_console() as (_, url, link):
+        await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/new?lang=en")
@@ -136,15 +136,15 @@ async def tag_and_filter(tab, labels, tabs, name):
     await tab.open_dialog(f"{labels['kit']['change']}: {person_labels['note']}")
     await tab.fill({person_labels["note_hint"]: name, person_labels["tags"]: f"{name[:40]}, press"})
     await tab.follow(labels["kit"]["save"])
-    await look(tab)
+    await check_page(tab)
     await tab.follow("press")
     assert "tag=press" in await tab.run("location.search")
     assert labels["people"]["found"].format(count=1) in await tab.run("document.body.textContent")
-    await look(tab)
+    await check_page(tab)
     await go_to_team(tab, labels)
     await tab.follow(labels["audit"]["title"])
     assert labels["changes"]["openEvent"] in await tab.run("document.querySelector('main').textContent")
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["nav"]["events"])
     await tab.run("document.querySelector('.cards a').focus()")
     await tab.press("Enter", leaves=True)
@@ -159,25 +159,25 @@ async def invite_and_make_key(tab, labels, name):
     await tab.open_dialog(team["invite"])
     await tab.fill({team["name"]: name, team["email"]: "team@example.org"})
     await tab.run("document.querySelectorAll('dialog [type=checkbox]').forEach((box) => box.click())")
-    await look(tab)
+    await check_page(tab)
     await tab.open_dialog(team["invite_button"])
     await tab.click(labels["kit"]["copy"])
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["kit"]["close"])
     await open_menu(tab, labels, name)
     await tab.open_dialog(team["new_link"])
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["kit"]["close"])
     await tab.follow(labels["api_keys"]["title"])
-    await look(tab)
+    await check_page(tab)
     await tab.open_dialog(labels["api_keys"]["new"])
     await tab.run("document.querySelector('dialog [name=read]').click()")
     await tab.open_dialog(labels["api_keys"]["create"])
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["kit"]["close"])
     await tab.follow(labels["account"]["title"])
     assert labels["account"]["this"] in await tab.run("document.body.textContent")
-    await look(tab)
+    await check_page(tab)
 
 
 async def open_event(tab, labels, title):
@@ -191,51 +191,51 @@ async def open_event(tab, labels, title):
     await tab.run("document.querySelector('[name=time_zone]').value = 'Europe/Berlin'")
     await tab.run("document.querySelector('[name=pay]').value = 'at_door'")
     await tab.until("/49.50/.test(document.querySelector('#event-card').textContent)")
-    await look(tab)
+    await check_page(tab)
     await tab.follow(new["create"])
-    await look(tab)
+    await check_page(tab)
     await tab.open_dialog(
         f"{labels['checklist']['actions']['add']}: {labels['checklist']['steps']['seller']}"
     )
     await tab.fill({seller["name"]: "Acme", seller["address"]: title})
     await tab.fill({labels["seller"]["parts"][part]: title for part in ("imprint", "privacy", "terms")})
-    await look(tab)
+    await check_page(tab)
     await tab.follow(save)
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["event"]["open"])
 
 
 async def change_settings(tab, labels, title):
     """Look at the dialogs with the most fields, and add a question."""
     words, kit = labels["settings"], labels["kit"]
-    await look(tab)
+    await check_page(tab)
     for part in ("methods", "refunds", "picture", "time"):
         await tab.open_dialog(f"{kit['change']}: {words['parts'][part]}")
-        await look(tab)
+        await check_page(tab)
         zone = await tab.run("document.querySelector('[name=time_zone]')?.value ?? ''")
         await tab.click(kit["close"])
     assert zone == "Europe/Berlin", "expected the event's time zone, not the browser's"
     await tab.follow(f"{kit['change']}: {words['parts']['questions']}")
     await tab.open_dialog(words["add_question"])
     await tab.fill({words["parts"]["question"]: title})
-    await look(tab)
+    await check_page(tab)
     await tab.follow(kit["save"])
     assert labels["done"]["saved"] in await tab.run("document.body.textContent")
-    await look(tab)
+    await check_page(tab)
 
 
 async def import_list(tab, labels, content):
     """Upload a list with a mistake in its last row, register the others, and look at the report."""
-    await look(tab)
-    await tab.leave(CHOOSE.replace("CONTENT", json.dumps(content)))
-    await look(tab)
+    await check_page(tab)
+    await tab.leave(CHOOSE_FILE.replace("CONTENT", json.dumps(content)))
+    await check_page(tab)
     await tab.follow(labels["bulk"]["preview"])
     assert labels["jobs"]["would"]["accepted"] in await tab.run("document.body.textContent")
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["jobs"]["import"].format(count=1))
     done = f"document.body.textContent.includes({json.dumps(labels['jobs']['results']['accepted'])})"
-    await tab.run(WAIT.replace("DONE", done))
-    await look(tab)
+    await tab.run(WAIT_UNTIL.replace("DONE", done))
+    await check_page(tab)
 
 
 async def go_to_team(tab, labels):
@@ -254,23 +254,23 @@ async def tag_everybody(tab, labels):
     """Tag all search results with the bulk action, after its preview."""
     await open_menu(tab, labels, labels["people"]["title"])
     await tab.open_dialog(labels["bulk"]["title"])
-    await look(tab)
+    await check_page(tab)
     await tab.run("document.querySelector('[value=add_tag]').click()")
     await tab.fill({labels["bulk"]["tag"]: "speaker"})
     await tab.follow(labels["bulk"]["preview"])
-    await look(tab)
+    await check_page(tab)
     await tab.follow(labels["bulk"]["buttons"]["add_tag"])
     status = json.dumps(labels["jobs"]["status"]["done"])
     done = f"document.querySelector('#main .badge').textContent == {status}"
-    await tab.run(WAIT.replace("DONE", done))
-    await look(tab)
+    await tab.run(WAIT_UNTIL.replace("DONE", done))
+    await check_page(tab)
 
 
 async def tab_to(tab, name):
     """Press Tab until the named control has focus, asserting a visible outline at every stop."""
     for _ in range(TABS_MAX):
         await tab.press("Tab")
-        focused, has_outline = json.loads(await tab.run(FOCUSED))
+        focused, has_outline = json.loads(await tab.run(DESCRIBE_FOCUS))
         assert has_outline, f"{focused}, on the way to {name}"
         if focused == name:
             return
@@ -287,10 +287,10 @@ async def open_with_keys(tab, *names):
 
 async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab):
     labels = texts("en", "console")
-    async with a_site() as (house, _url, link):
-        event = await house.open_event(payment={"at_door": True})
-        await house.register(event, person("Grace"))
-        await tab.look(width=1280, dark=False, language="en")
+    async with served_console() as (platform, _url, link):
+        event = await platform.open_event(payment={"at_door": True})
+        await platform.register(event, person("Grace"))
+        await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(link)
         for name in (labels["sign_in"]["button"], "Party On sale", "People", labels["people"]["search"]):
             await tab_to(tab, name)
@@ -315,25 +315,27 @@ async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab)
         await open_with_keys(tab, "More: Grace", labels["person"]["cancel"])
         await tab_to(tab, labels["questions"]["cancel_person"]["button"])
         await tab.press("Enter", leaves=True)
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["status"] == "cancelled"
         assert tab.errors == []
 
 
 async def test_live_view_and_overview_update_when_somebody_registers(tab):
-    async with a_site() as (house, url, link):
-        event = await house.open_event()
-        await tab.look(width=1280, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event()
+        await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         for sold, page in enumerate(("/live", ""), 1):
             await tab.open(f"{url}/console/events/{event}{page}")
-            await look(tab)
-            await house.register(event, person(f"Guest{sold}"))
+            await check_page(tab)
+            await platform.register(event, person(f"Guest{sold}"))
             await tab.run(
-                WAIT.replace("DONE", f"document.querySelector('dl strong').textContent === '{sold}'")
+                WAIT_UNTIL.replace("DONE", f"document.querySelector('dl strong').textContent === '{sold}'")
             )
             if page:
                 await tab.run(
-                    WAIT.replace("DONE", "/^[0-9]+$/.test(document.querySelector('[data-rate]').textContent)")
+                    WAIT_UNTIL.replace(
+                        "DONE", "/^[0-9]+$/.test(document.querySelector('[data-rate]').textContent)"
+                    )
                 )

@@ -5,21 +5,21 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.console.browsing import Browser
-from tests.support.console.in_browser import a_site, look
-from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, opened
-from tests.support.house import person
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, create_and_open
+from tests.support.platform import person
 from veltrix.console.creation.event_kinds import EVENT_KINDS
 from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
 
 pytestmark = pytest.mark.timeout(600)
 
 
-async def sign_in(tab, house, link):
+async def sign_in(tab, platform, link):
     """Sign the tab in, and return an HTTP client with the same session."""
-    member = Browser(house.client())
+    member = Browser(platform.client())
     await member.open(link[link.index("/console") :])
     await member.send({})
-    await tab.look(width=320, dark=False, language="en")
+    await tab.emulate(width=320, dark=False, language="en")
     await tab.open(link.partition("/console")[0] + "/console/sign-in")
     for name, value in member.client.cookies.items():
         await tab.run(f"document.cookie = '{name}={value}; path=/console/'")
@@ -56,15 +56,15 @@ async def test_damaged_text_is_found(tab, html, fault):
 
 async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
     """Public pages are checked in all languages, and console pages in the console's languages."""
-    async with a_site() as (house, url, link):
-        await house.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
-        member = await sign_in(tab, house, link)
+    async with served_console() as (platform, url, link):
+        await platform.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
+        member = await sign_in(tab, platform, link)
         soon = {"begins": f"{datetime.now(UTC) + timedelta(days=80):%Y-%m-%d}", "weekday.5": "1"}
         donors, parents, theatre, tours, camp = [
-            await opened(house, member, typed)
+            await create_and_open(platform, member, typed)
             for typed in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
         ]
-        order = (await house.register(theatre["id"], person(category="regular"))).json()["link"]
+        order = (await platform.register(theatre["id"], person(category="regular"))).json()["link"]
         public = [
             *(f"/e/acme/{event['series']}" for event in (tours, theatre)),
             *(f"/e/{event['id']}" for event in (donors, theatre, camp)),
@@ -85,8 +85,8 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
 
 async def test_a_parent_chooses_among_forty_hosts_on_a_short_page(tab):
     """At a parents' evening with forty teachers (hosts), only one host's time slots are shown at once."""
-    async with a_site() as (house, url, link):
-        event = await opened(house, await sign_in(tab, house, link), PARENTS_EVENING)
+    async with served_console() as (platform, url, link):
+        event = await create_and_open(platform, await sign_in(tab, platform, link), PARENTS_EVENING)
         await tab.open(f"{url}/e/{event['id']}")
         await tab.follow("Choose times")
         assert await tab.run("document.documentElement.scrollHeight") < 1500
@@ -101,7 +101,7 @@ async def test_a_parent_chooses_among_forty_hosts_on_a_short_page(tab):
         chosen = await tab.run("[...document.querySelectorAll('.row-choice li b')].map((b) => b.innerText)")
         assert chosen == ["16:10 · Subject 21", "16:20 · Subject 40"]
         await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-        await look(tab)
+        await check_page(tab)
         await tab.leave("document.getElementById('order').click()")
-        bookings = (await house.organizer.get(f"/v1/events/{event['id']}/slots/bookings")).json()["items"]
+        bookings = (await platform.organizer.get(f"/v1/events/{event['id']}/slots/bookings")).json()["items"]
         assert sorted(booking["slot"] for booking in bookings) == ["subject-21/2", "subject-40/3"]

@@ -9,13 +9,13 @@ import httpx
 import pytest
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
-from tests.support.console.door_page import scan, seen
-from tests.support.deploy.nginx import changed, nginx
+from tests.support.console.browsing import running_console
+from tests.support.console.door_page import scan, wait_on_page
+from tests.support.deploy.nginx import nginx, replace_all
 from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.e2e.running import until
 from tests.support.engines import free_port, running
-from tests.support.house import person
+from tests.support.platform import person
 from tests.support.serving import served_app
 from veltrix.domain import limits
 from veltrix.texts import texts
@@ -31,7 +31,7 @@ def caddy(directory, port, backend):
         "\ntickets.example.org {": f"\nhttp://127.0.0.1:{port} {{",
         "127.0.0.1:8080": backend,
     }
-    (directory / "Caddyfile").write_text(changed((DEPLOY / "proxies" / "Caddyfile").read_text(), changes))
+    (directory / "Caddyfile").write_text(replace_all((DEPLOY / "proxies" / "Caddyfile").read_text(), changes))
     return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
@@ -53,32 +53,32 @@ def proxy(request, tmp_path):
 async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
     """The proxy's error page must not replace pages saved for offline use. The check-in syncs afterwards."""
     (url, backend), labels = proxy, texts("en", "console")["door"]
-    async with a_console() as (house, *_):
-        event = await house.open_event()
-        order = (await house.register(event, person("Ada"))).json()
+    async with running_console() as (platform, *_):
+        event = await platform.open_event()
+        order = (await platform.register(event, person("Ada"))).json()
         code = order["registration"]["seats"][0]["ticket"]
-        link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
+        link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=False, language="en")
-            async with served_app(house.service.app, backend):
+            await tab.emulate(width=390, dark=False, language="en")
+            async with served_app(platform.service.app, backend):
                 await tab.open(f"{url}/r/{order['link']}")
-                await seen(tab, "document.querySelector('article').dataset.kept")
+                await wait_on_page(tab, "document.querySelector('article').dataset.kept")
                 await tab.open(url + link[link.index("/door/") :])
                 await tab.fill({labels["your_name"]: "Tom"})
                 await tab.follow(labels["join_button"])
-                await seen(tab, "document.querySelector('[data-door]').dataset.kept")
+                await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
             await tab.open(f"{url}/r/{order['link']}")
             assert code in await tab.run("document.body.textContent")
             for _ in range(2):
                 await tab.open(f"{url}/door/{event}")
-                await seen(tab, "document.querySelector('[data-door]').dataset.kept")
+                await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
             colour, text = await scan(tab, code)
             assert colour != "no" and "Ada" in text
-            async with served_app(house.service.app, backend):
+            async with served_app(platform.service.app, backend):
                 await tab.open(f"{url}/door/{event}")
                 path = f"/v1/registrations/{order['registration']['id']}"
                 while True:
-                    (seat,) = (await house.organizer.get(path)).json()["registration"]["seats"]
+                    (seat,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
                     if seat.get("checked_in_at"):
                         break
                     await asyncio.sleep(0.1)

@@ -10,7 +10,7 @@ from tests.support.browser import browser
 from tests.support.deploy.nginx import nginx
 from tests.support.draws import open_draw
 from tests.support.engines import free_port, running
-from tests.support.house import EVENT, a_house, quick, until
+from tests.support.platform import EVENT, quick, running_platform, until
 from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
@@ -26,18 +26,18 @@ async def behind_nginx(directory, monkeypatch):
 
     async def app(scope, receive, send):
         backend_requests.append(f"{scope['method']} {scope['path']}?{scope['query_string'].decode()}")
-        await house.service.app(scope, receive, send)
+        await platform.service.app(scope, receive, send)
 
     url = f"http://127.0.0.1:{port}"
-    async with a_house(quick(base_url=url)) as house, served_app(app) as backend:
+    async with running_platform(quick(base_url=url)) as platform, served_app(app) as backend:
         with running(nginx(directory, port, backend.removeprefix("http://")), directory / "log") as proxy:
             async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=60) as client:
-                await asyncio.to_thread(proxy.wait_until, lambda: _answers(url), "nginx")
+                await asyncio.to_thread(proxy.wait_until, lambda: _is_ready(url), "nginx")
                 backend_requests.clear()
-                yield house, client, backend_requests
+                yield platform, client, backend_requests
 
 
-def _answers(url):
+def _is_ready(url):
     try:
         return httpx.get(f"{url}/livez", trust_env=False).status_code == 200
     except httpx.TransportError:
@@ -45,8 +45,8 @@ def _answers(url):
 
 
 async def test_cache_ignores_cookies_tracking_parameters_and_language_weights(tmp_path, monkeypatch):
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
-        event = await house.open_event()
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, backend_requests):
+        event = await platform.open_event()
         paths = ["/?", "/e/acme?", f"/e/{event}?", f"/e/{event}?step=details&js=1&", f"/seats/{event}?"]
         paths += [f"/embed/{event}?"]
         visits = [
@@ -63,8 +63,8 @@ async def test_cache_ignores_cookies_tracking_parameters_and_language_weights(tm
 
 async def test_the_files_of_a_draw_are_fetched_once(tmp_path, monkeypatch):
     """The 404 for the entry list before the draw closes must not be cached."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
-        draw = await open_draw(house)
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, backend_requests):
+        draw = await open_draw(platform)
         await draw.enter()
         paths = [f"/v1/events/{draw.event}/draw", f"/v1/events/{draw.event}/draw/entries"]
         assert (await client.get(paths[1])).status_code == 404
@@ -87,8 +87,8 @@ async def test_proxy_serves_the_time_without_asking_the_backend(tmp_path, monkey
 
 async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
     """A language hidden in a tracking parameter does not reach the next visitor."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, _):
-        path = f"/e/{await house.open_event()}"
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, _):
+        path = f"/e/{await platform.open_event()}"
         await client.get(f"{path}?utm_source=x?lang=de", headers={"accept-language": "en"})
         for language in 2 * STANDARD_LANGUAGES:
             for accepted in (language, f"pl-DE,uk;q=0.9,ru;q=0.8,{language};q=0.5"):
@@ -102,10 +102,10 @@ async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
 
 async def test_personal_pages_are_never_cached(tmp_path, monkeypatch):
     """Personal pages are those with an access code, a preview token or an idempotency key."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
-        event = await house.open_event(access_codes=[{"code": "HALF", "discount": {"percent": 50}}])
-        draft = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "draft"})).json()["id"]
-        preview = (await house.organizer.post(f"/v1/events/{draft}/preview")).json()["url"]
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, backend_requests):
+        event = await platform.open_event(access_codes=[{"code": "HALF", "discount": {"percent": 50}}])
+        draft = (await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"})).json()["id"]
+        preview = (await platform.organizer.post(f"/v1/events/{draft}/preview")).json()["url"]
         paths = [f"/e/{event}?code=half", f"/e/{event}?%63ode=half", preview, f"/e/{event}?step=details"]
         pages = [await client.get(path) for path in paths for _ in range(2)]
         assert ({page.status_code for page in pages}, len(backend_requests)) == ({200}, len(pages))
@@ -114,13 +114,13 @@ async def test_personal_pages_are_never_cached(tmp_path, monkeypatch):
 
 async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypatch):
     """Two buyers have JavaScript and one does not. The second is served from the cache until ordering."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with behind_nginx(tmp_path, monkeypatch) as (platform, client, backend_requests):
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         before_order = {}
         for name, scripts in (("Ada", True), ("Bob", True), ("Eve", False)):
             backend_requests.clear()
             with browser(tmp_path) as tab:
-                await tab.look(width=390, dark=False, language="en")
+                await tab.emulate(width=390, dark=False, language="en")
                 await tab.allow_scripts(scripts)
                 await tab.open(f"{client.base_url}/e/{event}")
                 await tab.run("document.querySelector('.stepper input').value = 1")
@@ -133,7 +133,7 @@ async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypa
                     await tab.until("document.querySelector('article').dataset.kept")
         assert before_order["Bob"] == []
         assert ["step=details" in request for request in before_order["Eve"]] == [True]
-        names = [order["contact"]["name"] for order in await registrations(house, event)]
+        names = [order["contact"]["name"] for order in await registrations(platform, event)]
         assert sorted(names) == ["Ada", "Bob", "Eve"]
 
 
@@ -148,27 +148,30 @@ async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
         f"http://127.0.0.1:{port}",
         quick(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60),
     )
-    async with a_house(settings) as house, httpx.AsyncClient(base_url=url, trust_env=False) as client:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with (
+        running_platform(settings) as platform,
+        httpx.AsyncClient(base_url=url, trust_env=False) as client,
+    ):
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         with (
             running(nginx(tmp_path, port, f"127.0.0.1:{backend}"), tmp_path / "log") as proxy,
             browser(tmp_path) as tab,
         ):
-            async with served_app(house.service.app, backend):
-                await asyncio.to_thread(proxy.wait_until, lambda: _answers(url), "nginx")
-                await tab.look(width=390, dark=False, language="en")
+            async with served_app(platform.service.app, backend):
+                await asyncio.to_thread(proxy.wait_until, lambda: _is_ready(url), "nginx")
+                await tab.emulate(width=390, dark=False, language="en")
                 await tab.open(f"{url}/e/{event}?step=details")
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-                await house.pause()
+                await platform.pause()
                 await tab.click("Buy now")
-                await until(lambda: house.service.base.submitter.gateway.progress[0].undecided == 1)
-            await house.decide()
+                await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
+            await platform.decide()
             page, form = await client.get("/r/any"), await client.post(f"/e/{event}", data={"name": "Eve"})
             assert (page.status_code, page.headers["refresh"]) == (502, "5")
             assert (form.status_code, form.headers.get("refresh")) == (502, None)
             assert "send your form again" in form.text
             await tab.until("performance.getEntriesByType('resource').some((r) => r.responseStatus === 502)")
-            async with served_app(house.service.app, backend):
+            async with served_app(platform.service.app, backend):
                 await tab.leave("")
                 assert "You’re going" in await tab.run("document.querySelector('h1').textContent")
-        assert [order["contact"]["name"] for order in await registrations(house, event)] == ["Ada"]
+        assert [order["contact"]["name"] for order in await registrations(platform, event)] == ["Ada"]

@@ -15,10 +15,10 @@ from tests.support.paths import SUPPORT
 pytestmark = pytest.mark.slow
 
 CHART = DEPLOY / "helm" / "veltrix"
-URL = {"publicUrl": "https://example.org/tickets"}
-SETS = {
-    "default": URL,
-    "everything": URL
+MINIMAL_VALUES = {"publicUrl": "https://example.org/tickets"}
+VALUE_SETS = {
+    "default": MINIMAL_VALUES,
+    "everything": MINIMAL_VALUES
     | {
         "config": {"smtp": {"host": "mail"}, "notification": {"channel": "smtp", "sender": "a@example.org"}},
         "ingress": {"enabled": True, "className": "nginx", "annotations": {"a": "b"}, "tlsSecret": "tls"},
@@ -43,10 +43,10 @@ def render(values):
     return subprocess.run([*command, json.dumps(values)], capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize("name", SETS)
+@pytest.mark.parametrize("name", VALUE_SETS)
 def test_the_chart_is_valid(name, tmp_path):
     """Helm finds nothing wrong, Kubernetes knows each field, and Veltrix accepts its configuration."""
-    result = render(SETS[name])
+    result = render(VALUE_SETS[name])
     assert result.returncode == 0, result.stderr
     documents = json.loads(result.stdout)
     file = tmp_path / "veltrix.toml"
@@ -73,13 +73,17 @@ def test_pods_are_configured_for_kubernetes_pitfalls():
     covers late requests, and a proxy on the host network may connect.
     """
     secret = {"externalSecret": {"enabled": True, "store": {"name": "vault"}, "settings": {"VELTRIX_X": "x"}}}
-    documents = json.loads(render(SETS["cluster"] | secret).stdout)
+    documents = json.loads(render(VALUE_SETS["cluster"] | secret).stdout)
     pods = {
         document["metadata"]["name"].rpartition("-")[2]: document["spec"]["template"]["spec"]
         for document in documents
         if document["kind"] in ("Deployment", "Job")
     }
-    (single,) = [document for document in json.loads(render(URL).stdout) if document["kind"] == "StatefulSet"]
+    (single,) = [
+        document
+        for document in json.loads(render(MINIMAL_VALUES).stdout)
+        if document["kind"] == "StatefulSet"
+    ]
     for pod in (*pods.values(), single["spec"]["template"]["spec"]):
         assert pod["enableServiceLinks"] is False
     for pod in pods.values():
@@ -109,13 +113,13 @@ def test_cluster_example_fits_its_engines():
     """Mails are sent, etcd has TLS, all pools fit into PostgreSQL, and pods stay in service without Kafka."""
     files = (DEPLOY / "helm" / "engines").glob("*.yaml")
     engines = [document for file in files for document in yaml.safe_load_all(file.read_text())]
-    *documents, notes = json.loads(render(SETS["cluster"]).stdout)
+    *documents, notes = json.loads(render(VALUE_SETS["cluster"]).stdout)
     assert "WARNING" not in notes["text"]
     (postgres,) = [document["spec"]["postgresql"] for document in engines if document["kind"] == "Cluster"]
     needed = int(re.search(r"allow (\d+) connections", notes["text"])[1])
     assert needed == (8 + 4) * 2 * 8 < int(postgres["parameters"]["max_connections"])
     issued = [document["spec"]["secretName"] for document in engines if document["kind"] == "Certificate"]
-    assert SETS["cluster"]["cluster"]["certificates"]["etcd"] in issued
+    assert VALUE_SETS["cluster"]["cluster"]["certificates"]["etcd"] in issued
     probes = {
         container["name"]: container["readinessProbe"]["httpGet"]["path"]
         for document in documents
@@ -127,10 +131,10 @@ def test_cluster_example_fits_its_engines():
 
 def test_cluster_without_mail_server_gets_a_warning():
     """Spooled mails would be lost with the pod."""
-    notes = json.loads(render(URL | {"cluster": {"enabled": True}}).stdout)[-1]
+    notes = json.loads(render(MINIMAL_VALUES | {"cluster": {"enabled": True}}).stdout)[-1]
     assert "mails are not sent" in notes["text"]
 
 
 def test_missing_or_unknown_values_are_named_in_the_error():
     assert "publicUrl" in render({}).stderr
-    assert "replica" in render(URL | {"replica": 3}).stderr
+    assert "replica" in render(MINIMAL_VALUES | {"replica": 3}).stderr

@@ -15,10 +15,10 @@ from veltrix.lab.cluster.tools import EngineMissing, Tools
 FOLDER = DEPLOY / "compose"
 COMPOSE = yaml.safe_load(re.sub(r"\$\{HOST:-(\w+)\}", r"\1", (FOLDER / "compose.yaml").read_text()))
 SERVICES = COMPOSE["services"]
-OURS = [name for name, service in SERVICES.items() if service["image"].startswith("veltrix:")]
+VELTRIX_SERVICES = [name for name, service in SERVICES.items() if service["image"].startswith("veltrix:")]
 
 
-@pytest.mark.parametrize("name", OURS)
+@pytest.mark.parametrize("name", VELTRIX_SERVICES)
 def test_veltrix_accepts_each_services_variables_and_command(name, tmp_path):
     service = SERVICES[name]
     image = dict(re.findall(r"(VELTRIX_\w+)=(\S+)", (DEPLOY / "image" / "Dockerfile").read_text()))
@@ -79,4 +79,4 @@ def test_prometheus_config_is_valid_and_scrapes_every_veltrix_service(tmp_path):
         scrape["targets"][0].partition(":")[0]
         for scrape in yaml.safe_load(text)["scrape_configs"][0]["static_configs"]
     }
-    assert targets == set(OURS) - {"prepare"}
+    assert targets == set(VELTRIX_SERVICES) - {"prepare"}

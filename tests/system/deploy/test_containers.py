@@ -18,8 +18,8 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 BASE_PACKAGES = "ca-certificates,python3,python3-venv,python3-aiosmtpd"
-PASSED_ON = ("/etc/ssl/certs", "/etc/pip.conf", "/etc/conda")  # the host's package sources
-NEEDED = (
+HOST_MOUNTS = ("/etc/ssl/certs", "/etc/pip.conf", "/etc/conda")  # the host's package sources
+REQUIRED_TOOLS = (
     "aardvark-dns",
     "curl",
     "debootstrap",
@@ -31,8 +31,8 @@ NEEDED = (
     "runc",
     "unshare",
 )
-SEARCHED = f"{os.environ['PATH']}:/usr/lib/podman:/usr/libexec/podman"
-SERVICES = {  # registry images in compose.yaml, and the command of each local stand-in
+TOOL_PATH = f"{os.environ['PATH']}:/usr/lib/podman:/usr/libexec/podman"
+STAND_IN_IMAGES = {  # registry images in compose.yaml, and the command of each local stand-in
     "caddy:2": "caddy run --config /etc/caddy/Caddyfile --adapter caddyfile",
     "axllent/mailpit:v1.27": "python3 -u -m aiosmtpd -n -l 0.0.0.0:1025 "
     "-c aiosmtpd.handlers.Debugging stdout",
@@ -51,7 +51,7 @@ def run(*command, **options):
 @pytest.fixture(scope="module")
 def storage():
     """A podman storage directory whose only image is a minimal Debian, `localhost/base`."""
-    missing = [tool for tool in NEEDED if shutil.which(tool, path=SEARCHED) is None]
+    missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool, path=TOOL_PATH) is None]
     if missing or os.geteuid() != 0:
         unavailable(f"the containers: that needs root, and {' and '.join(missing) or 'has all tools'}")
     directory = Path(tempfile.mkdtemp(prefix="veltrix-test-containers-", dir="/var/tmp"))
@@ -71,7 +71,7 @@ def storage():
 @pytest.fixture(scope="module")
 def image(storage):
     """The image, built as the manual says."""
-    mounts = [f"--volume={path}:{path}:ro" for path in PASSED_ON if Path(path).exists()]
+    mounts = [f"--volume={path}:{path}:ro" for path in HOST_MOUNTS if Path(path).exists()]
     options = ["--format=docker", "--isolation=chroot", "--network=host", *mounts]
     build_arguments = [
         "--build-arg=BASE=localhost/base",
@@ -95,7 +95,7 @@ def test_image_has_a_version_label_a_health_check_and_a_non_root_user(storage, i
 def test_people_register_in_containers(storage, tmp_path):
     """The image serves alone, and behind Caddy with the compose file, whose mailbox gets the mail."""
     shutil.copy(tools() / "bin" / "caddy", tmp_path / "caddy")
-    for name, command in SERVICES.items():
+    for name, command in STAND_IN_IMAGES.items():
         lines = ["FROM localhost/base", "COPY caddy /usr/bin/", f"CMD {json.dumps(command.split())}"]
         (tmp_path / "Dockerfile").write_text("\n".join(lines))
         run(*podman.command(storage, "build", "--isolation=chroot", f"--tag={name}", str(tmp_path)))

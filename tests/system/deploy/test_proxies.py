@@ -11,9 +11,9 @@ import httpx
 import pytest
 
 from tests.support.conformance.certificates import Authority
-from tests.support.deploy.nginx import changed, nginx
+from tests.support.deploy.nginx import nginx, replace_all
 from tests.support.deploy.tools import DEPLOY, tools
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.engines import free_port, running
 
 PATH = "/tickets"
@@ -28,21 +28,21 @@ def caddy(directory, port, backend, certificate):
     """Write the example Caddy configuration, and return the command that runs it."""
     text = (DEPLOY / "proxies" / "Caddyfile").read_text()
     tls = f"tls {certificate[0]} {certificate[1]}"
-    text = changed(
+    text = replace_all(
         text, {
             "\ntickets.example.org {": f"\nhttps://127.0.0.1:{port} {{\n\t{tls}",
             "reverse_proxy 127.0.0.1:8080 {\n\t\tflush": f"reverse_proxy {PATH}* {backend} {{\n\t\tflush",
         }
     )  # fmt: skip
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
-    (directory / "Caddyfile").write_text(changed(text, {"\n{\n": f"\n{{\n{options}\n"}))
+    (directory / "Caddyfile").write_text(replace_all(text, {"\n{\n": f"\n{{\n{options}\n"}))
     return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
 def traefik(directory, port, backend, certificate):
     """Write the example Traefik configuration, and return the command that runs it."""
     text = (DEPLOY / "proxies" / "traefik.yml").read_text()
-    text = changed(
+    text = replace_all(
         text, {
             "127.0.0.1:8080": backend, "rule: Host(`tickets.example.org`)": "rule: PathPrefix(`/tickets`)",
         }
@@ -60,7 +60,7 @@ def traefik(directory, port, backend, certificate):
     return [str(tools() / "bin" / "traefik"), f"--configFile={directory}/traefik.yml"]
 
 
-class Behind(Platform):
+class ProxiedPlatform(ServerProcess):
     """A platform whose public URL is a local proxy."""
 
     BURST = 40
@@ -89,7 +89,7 @@ class Behind(Platform):
         return httpx.AsyncClient(transport=transport, base_url=self.public_url, timeout=30)
 
 
-async def data_of(lines):
+async def next_event(lines):
     """Return the data of the next server-sent event."""
     async for line in lines:
         if line.startswith("data: "):
@@ -103,13 +103,13 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
     """Registration and live updates work over TLS, rate limits apply per visitor, and metrics are hidden."""
     authority, port = Authority(tmp_path), free_port()
     tls_context = ssl.create_default_context(cafile=str(authority.file))
-    platform = Behind(tmp_path / "data", port)
+    platform = ProxiedPlatform(tmp_path / "data", port)
     await platform.start()
     try:
         event = await platform.open_event(await platform.key())
         command = proxy(tmp_path, port, platform.url.removeprefix("http://"), authority.issue("proxy"))
         with running(command, tmp_path / "proxy.log") as process:
-            process.wait_until(lambda: answers(platform.public_url, tls_context), proxy.__name__)
+            process.wait_until(lambda: is_forwarding(platform.public_url, tls_context), proxy.__name__)
             async with (
                 platform.client(tls_context, "127.0.0.2") as ada,
                 platform.client(tls_context, "127.0.0.3") as bo,
@@ -119,19 +119,19 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
                 assert (await ada.get("/metrics")).status_code == 404
                 async with ada.stream("GET", f"/v1/events/{event}/seats/stream") as stream:
                     lines = stream.aiter_lines()
-                    before = await data_of(lines)
+                    before = await next_event(lines)
                     headers = {"idempotency-key": key_of(1)}
                     response = await bo.post(
                         f"/v1/events/{event}/registrations", json=person(1), headers=headers
                     )
                     assert response.status_code == 201, response.text
-                    assert await data_of(lines) != before
+                    assert await next_event(lines) != before
                 await until(platform.mails, "the mail")
                 mail = message_from_bytes(platform.mails()[0].read_bytes(), policy=default)
                 link = re.search(r"https://\S+/r/\w+", mail.get_body(("plain",)).get_content())
                 assert "Person 1" in (await bo.get(link[0])).text
                 details = f"/e/{event}?step=details"  # no proxy caches it
-                for _ in range(Behind.BURST * 2):
+                for _ in range(ProxiedPlatform.BURST * 2):
                     limited = await ada.get(details)
                 assert (limited.status_code, (await bo.get(details)).status_code) == (429, 200)
     finally:
@@ -158,7 +158,7 @@ def test_a_proxy_logs_no_private_link_while_veltrix_is_down(tmp_path, proxy):
     assert "SECRET" not in log.read_text()
 
 
-def answers(url, tls_context):
+def is_forwarding(url, tls_context):
     """Return whether the proxy forwards requests yet. Its port opens earlier than that."""
     try:
         return httpx.get(f"{url}/livez", verify=tls_context, trust_env=False).status_code == 200

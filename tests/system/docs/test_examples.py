@@ -2,7 +2,7 @@
 
 A page's `sh example` blocks run in order in one shell; `retry` repeats a block until it succeeds. A `json
 answer` or `json lines` block describes the previous block's output: every key must be present with the same
-type, and those in `SAME` must have the same value.
+type, and those in `EXACT_FIELDS` must have the same value.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.support.docs.examples import (
     unexpected,
     with_stand_in,
 )
-from tests.support.invoices.business import words
+from tests.support.invoices.business import text_of_pdf
 from tests.support.paths import ROOT
 
 README, MONEY = ROOT / "README.md", pages.DOCS / "api/money.md"
@@ -60,6 +60,6 @@ async def test_money_examples_produce_a_test_mode_invoice_for_the_price_after_re
     shared_platform, tmp_path
 ):
     await follow(MONEY, shared_platform, tmp_path)
-    invoice = words((tmp_path / "invoice.pdf").read_bytes())
+    invoice = text_of_pdf((tmp_path / "invoice.pdf").read_bytes())
     assert "Only for practice" in invoice
     assert "€15.00" in invoice

@@ -16,7 +16,7 @@ from tests.support.paths import ROOT
 from tests.support.replica.storage import program as engine
 from veltrix.ops.server_setup.plan import PACKAGES
 
-BEFORE = """
+START_FAKE_SERVERS = """
 PEBBLE_VA_NOSLEEP=1 authority/pebble -config authority/pebble.json &
 python3 mailbox.py &
 """
@@ -44,7 +44,7 @@ ExecStart=
 ExecStart=caddy run --config /tmp/Caddyfile --adapter caddyfile
 ExecReload=
 """
-AFTERWARDS = """
+FINAL_CHECKS = """
 link=$(veltrix member invite --organizer acme --json | grep -o 'https://[^"]*')
 curl --fail --silent --insecure "$link" | grep -q '<form'
 curl --silent --insecure --output /dev/null --write-out 'metrics %{http_code}\\n' https://tickets.example.org/metrics
@@ -53,7 +53,7 @@ find /var/lib/veltrix ! -user veltrix | sed 's/^/not of the service: /'
 """
 
 
-def authority(system, engine_tools):
+def install_pebble(system, engine_tools):
     """Install Pebble, a test ACME server like Let's Encrypt, and configure Caddy to use it."""
     program = engine_tools.own / "bin" / "pebble"
     if not program.exists():
@@ -92,18 +92,18 @@ def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
         # The running machine has no network, so the downloads of `veltrix setup` are made beforehand.
         install(system, f"{installation}\napt-get install --yes --download-only {' '.join(PACKAGES)}")
         shutil.copy(engine("litestream"), system / "usr/local/bin")
-        authority(system, engine_tools)
+        install_pebble(system, engine_tools)
         shutil.copy(HERE / "mailbox.py", home)
         (system / "etc" / "hosts").write_text("127.0.0.1 localhost tickets.example.org mail.example.org\n")
         setup = setup.strip() + LOCAL_MAIL  # the later options win
         steps = (
-            BEFORE,
+            START_FAKE_SERVERS,
             f"printf 'y\\ns3cret\\n' | {setup}",
             update,
             go_back,
             SECOND_RUN,
             LOST_DISK,
-            AFTERWARDS,
+            FINAL_CHECKS,
         )
         output = start(system, "\n".join(steps))
     assert "is fit for production" in output

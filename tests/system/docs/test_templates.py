@@ -7,13 +7,13 @@ import re
 
 from tests.support.docs import pages
 from tests.support.docs.examples import follow
-from tests.support.e2e.running import Platform, until
+from tests.support.e2e.running import ServerProcess, until
 
 PAGE = pages.DOCS / "api/templates.md"
 
 
 async def test_template_examples_work_and_the_test_mail_uses_the_custom_subject(
-    shared_platform: Platform, tmp_path
+    shared_platform: ServerProcess, tmp_path
 ):
     await follow(PAGE, shared_platform, tmp_path)
     preview = json.loads((tmp_path / "preview.json").read_text(encoding="utf-8"))

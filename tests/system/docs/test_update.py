@@ -14,7 +14,7 @@ from tests.support.docs.server.commands import commands
 from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
-from tests.support.released.stored import PREVIOUS_RELEASE, Asked, Corrected, differences, unexplained
+from tests.support.released.stored import PREVIOUS_RELEASE, Corrected, RequestKey, differences, unexplained
 from veltrix import __version__
 
 PREVIOUS = PREVIOUS_RELEASE.folder.name
@@ -29,13 +29,13 @@ test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 [payments]
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
-RESTORE = [
+EXPECTED_RESTORE_CHANGES = [
     Corrected("organizers check what a restore may have lost", r".*/restore-tasks"),
     Corrected("open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True),
 ]
 
 
-def released(folder):
+def extract_previous_release(folder):
     command = ["git", "archive", "--format=zip", RELEASES[PREVIOUS]]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if result.returncode:
@@ -44,7 +44,7 @@ def released(folder):
         archive.extractall(folder)
 
 
-def install(manual):
+def install_script(manual):
     """Return the old manual's installation commands, adapted to existing data and no mail server."""
     blocks = pages.blocks(manual.read_text(encoding="utf-8"))
     name, files, *_ = [block.text for block in blocks if "server" in block.info]
@@ -53,10 +53,11 @@ def install(manual):
     return "\n".join([name, files, settings, data, "systemctl enable --now veltrix.service"])
 
 
-def answers(file):
+def load_responses(file):
     """Load the responses that tests/support/docs/server/ask.py recorded."""
     return {
-        Asked(user, path): response for user, path, response in json.loads(file.read_text(encoding="utf-8"))
+        RequestKey(user, path): response
+        for user, path, response in json.loads(file.read_text(encoding="utf-8"))
     }
 
 
@@ -64,7 +65,7 @@ def answers(file):
 @pytest.mark.timeout(5400)
 def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     needs_root()
-    released(tmp_path / "old")
+    extract_previous_release(tmp_path / "old")
     build_wheel(tmp_path / "old", tmp_path)
     new = build_wheel(ROOT, tmp_path / "old")
     (tmp_path / "veltrix.toml").write_text(SETTINGS)
@@ -74,7 +75,7 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     update, back = commands("operators/updating.md", new.name, "Update one machine")
     ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
     steps = [
-        install(tmp_path / "old" / "docs" / "operators" / "index.md"),
+        install_script(tmp_path / "old" / "docs" / "operators" / "index.md"),
         f"{ask} before.json",
         f"cp old/{new.name} .",
         update,
@@ -83,7 +84,7 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
         f"{ask} back.json",
     ]
     output = run_as_root(tmp_path, "\n".join(steps))
-    before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
+    before, after, back = [load_responses(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
     assert re.findall(r"^veltrix (\d\S+)", output, re.MULTILINE) == [
         PREVIOUS,
         __version__,  # the last step of the update
@@ -98,5 +99,5 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     assert [
         str(change)
         for change in differences(before, back)
-        if not any(entry.explains(change) for entry in RESTORE)
+        if not any(entry.explains(change) for entry in EXPECTED_RESTORE_CHANGES)
     ] == []

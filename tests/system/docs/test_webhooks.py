@@ -10,10 +10,10 @@ import pytest
 
 from tests.support.docs.examples import follow
 from tests.support.docs.webhooks import PAGE, code
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 
 
-class Allowing(Platform):
+class LocalWebhookPlatform(ServerProcess):
     """A platform that may send webhooks to loopback addresses."""
 
     def environment(self) -> dict[str, str]:
@@ -22,7 +22,7 @@ class Allowing(Platform):
 
 @pytest.fixture
 async def platform(tmp_path):
-    running = Allowing(tmp_path / "data")
+    running = LocalWebhookPlatform(tmp_path / "data")
     await running.start()
     try:
         yield running

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.e2e.courses import a_course, goes_on
-from tests.support.e2e.running import Platform, key_of, person, small_disk, until
+from tests.support.e2e.courses import assert_course_works, create_course
+from tests.support.e2e.running import ServerProcess, key_of, person, small_disk, until
 from veltrix.app.problems.storage import LATEST_BACKUP
 
 
-async def test_backup_made_under_load_restores_to_a_working_platform(platform: Platform, tmp_path: Path):
+async def test_backup_made_under_load_restores_to_a_working_platform(platform: ServerProcess, tmp_path: Path):
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 10_000}])
     links: list[str] = []
@@ -45,7 +45,7 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: P
     assert (backup["verdict"], backup["audit"]["verdict"]) == ("PASS", "PASS")
     assert await platform.stop() == 0
 
-    restored = Platform(tmp_path / "again")
+    restored = ServerProcess(tmp_path / "again")
     source_options = ("--from", backup["directory"], "--keys", backup["keys"])
     code, out = await restored.run("restore", *source_options, "--json")
     assert (code, json.loads(out)["audit"]) == (0, "PASS"), out
@@ -70,24 +70,26 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: P
 
 
 @pytest.mark.slow
-async def test_restore_keeps_course_bookings_and_pass_visits(platform: Platform, tmp_path: Path):
+async def test_restore_keeps_course_bookings_and_pass_visits(platform: ServerProcess, tmp_path: Path):
     key = await platform.key()
-    course = await a_course(platform, key)
+    course = await create_course(platform, key)
     code, out = await platform.run("backup", str(tmp_path / "backups"), "--json")
     assert code == 0, out
     assert await platform.stop() == 0
-    restored = Platform(tmp_path / "again")
+    restored = ServerProcess(tmp_path / "again")
     code, out = await restored.run("restore", "--from", json.loads(out)["directory"])
     assert code == 0, out
     await restored.start()
     try:
         async with restored.organizer(key) as client, restored.public() as http:
-            await goes_on(course, client, http)
+            await assert_course_works(course, client, http)
     finally:
         assert await restored.stop() == 0
 
 
-async def test_keep_option_removes_only_older_complete_backups(shared_platform: Platform, tmp_path: Path):
+async def test_keep_option_removes_only_older_complete_backups(
+    shared_platform: ServerProcess, tmp_path: Path
+):
     backups = tmp_path / "backups"
     for name in ("2020-01-01T00-00-00Z", "2020-01-02T00-00-00Z", "2020-01-03T00-00-00Z", "other"):
         (backups / name).mkdir(parents=True)
@@ -106,7 +108,7 @@ async def test_keep_option_removes_only_older_complete_backups(shared_platform: 
 
 
 async def test_backup_to_a_full_disk_fails_and_removes_its_partial_copy(
-    shared_platform: Platform, tmp_path: Path
+    shared_platform: ServerProcess, tmp_path: Path
 ):
     with small_disk(tmp_path / "small", 1) as full:
         code, out = await shared_platform.run("backup", str(full))

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.browser import browser
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from veltrix.formatting.formats import STANDARD_LANGUAGES
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
@@ -25,7 +25,7 @@ FILL_IN = """for (const [id, value] of [["name", "Ada Lovelace"], ["email", "ada
 @pytest.mark.alike
 @pytest.mark.parametrize("language", STANDARD_LANGUAGES)
 async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
-    shared_platform: Platform, tmp_path, language
+    shared_platform: ServerProcess, tmp_path, language
 ):
     labels = texts(language, "pages")
     price = Formatter(language, 0).money(2500, "EUR")
@@ -39,17 +39,17 @@ async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
                 assert text in await tab.run("document.querySelector('main').innerText")
                 assert await tab.violations() == []
 
-            await tab.look(width=390, dark=False, language=language)
+            await tab.emulate(width=390, dark=False, language=language)
             await tab.open(f"{shared_platform.url}/e/{event}")
             await tab.follow(labels["continue"])
             await tab.run(FILL_IN)
             await tab.follow(labels["buy"])
-            await arrived(tab, "/practice-payments/")
+            await wait_for_page(tab, "/practice-payments/")
             await assert_shows(labels["practice_note"])
             await tab.follow(labels["practice_back"])
             await assert_shows(labels["done_unpaid"])
             await tab.follow(labels["pay_now"].format(amount=price))
-            await arrived(tab, "/practice-payments/")
+            await wait_for_page(tab, "/practice-payments/")
             await tab.follow(labels["practice_decline"])
             await assert_shows(labels["practice_declined"])
             await tab.follow(labels["practice_pay"])
@@ -61,7 +61,7 @@ async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
         assert refund.status_code == 200
 
 
-async def arrived(tab, path):
+async def wait_for_page(tab, path):
     """Wait until a page under `path` has loaded."""
     is_loaded = f"location.pathname.startsWith({path!r}) && document.readyState === 'complete'"
     while not await tab.run(is_loaded):

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.e2e.running import WrongPlatform, key_of, person, until
+from tests.support.e2e.running import SkewedClockPlatform, key_of, person, until
 
 DAY_S = 24 * 3600
 
 
 @pytest.fixture
-async def wrong(tmp_path: Path) -> AsyncIterator[WrongPlatform]:
+async def skewed_platform(tmp_path: Path) -> AsyncIterator[SkewedClockPlatform]:
     """A platform that starts with the clock a day ahead."""
-    platform = WrongPlatform(tmp_path / "data")
+    platform = SkewedClockPlatform(tmp_path / "data")
     platform.set_clock(DAY_S)
     await platform.start()
     yield platform
@@ -29,20 +29,20 @@ async def wrong(tmp_path: Path) -> AsyncIterator[WrongPlatform]:
 @pytest.mark.parametrize("restarted", [True, False], ids=["while it is stopped", "while it runs"])
 @pytest.mark.slow
 async def test_holds_and_sale_windows_follow_the_corrected_clock(
-    wrong: WrongPlatform, restarted: bool
+    skewed_platform: SkewedClockPlatform, restarted: bool
 ) -> None:
     """A hold made under the wrong clock still expires after ten seconds, and a sale window that seemed over
     opens again.
 
     The log and `doctor` report the correction.
     """
-    key, now = await wrong.key(), datetime.now(UTC)
+    key, now = await skewed_platform.key(), datetime.now(UTC)
     closes_at = f"{now + timedelta(hours=12):%Y-%m-%dT%H:%M:%SZ}"
-    closed = await wrong.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
-    held = await wrong.open_event(key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10})
+    closed = await skewed_platform.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
+    held = await skewed_platform.open_event(key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10})
 
     async def register(event: str, number: int) -> tuple[int, str]:
-        async with wrong.public() as http:
+        async with skewed_platform.public() as http:
             response = await http.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
@@ -54,26 +54,26 @@ async def test_holds_and_sale_windows_follow_the_corrected_clock(
     assert await register(closed, 1) == (409, "urn:veltrix:problem:window_over")
     assert [await register(held, number) for number in (2, 3)] == [(201, "held"), (201, "waitlisted")]
     if restarted:
-        assert await wrong.stop() == 0
-    wrong.set_clock(0)
+        assert await skewed_platform.stop() == 0
+    skewed_platform.set_clock(0)
     if restarted:
-        _, out = await wrong.run("doctor", "--no-canary")
+        _, out = await skewed_platform.run("doctor", "--no-canary")
         assert "ahead of this machine's clock" in " ".join(out.split())
-        await wrong.start()
-    await until(lambda: any("log_time_corrected" in line for line in wrong.tail), "the correction")
+        await skewed_platform.start()
+    await until(lambda: any("log_time_corrected" in line for line in skewed_platform.tail), "the correction")
     assert await register(closed, 4) == (201, "confirmed")
 
     def mails() -> str:
-        return "\n".join(path.read_text(encoding="utf-8") for path in wrong.mails())
+        return "\n".join(path.read_text(encoding="utf-8") for path in skewed_platform.mails())
 
     await until(lambda: "Subject: Your turn" in mails(), "the offer to the waitlisted person")
-    statuses = [row["status"] for row in await wrong.export(key, held)]
+    statuses = [row["status"] for row in await skewed_platform.export(key, held)]
     assert statuses[0] == "expired"
-    assert restarted or any("clock_jumped" in line for line in wrong.tail)
-    code, out = await wrong.run("doctor", "--url", wrong.url, "--no-canary")
+    assert restarted or any("clock_jumped" in line for line in skewed_platform.tail)
+    code, out = await skewed_platform.run("doctor", "--url", skewed_platform.url, "--no-canary")
     assert code == 0, out
     assert "because a clock was wrong, and is right again" in " ".join(out.split())
-    assert await wrong.stop() == 0
-    code, out = await wrong.run("audit", "--json")
+    assert await skewed_platform.stop() == 0
+    code, out = await skewed_platform.run("audit", "--json")
     assert code == 0, out
     assert json.loads(out)["verdict"] == "PASS"

@@ -11,9 +11,9 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform, small_disk, until
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, small_disk, until
 
-MIB = 24
+DISK_MIB = 24
 
 
 def fill(path: Path) -> None:
@@ -26,8 +26,8 @@ def fill(path: Path) -> None:
 @pytest.mark.timeout(300)
 async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
     """`/readyz` turns 503 even without traffic, and recovers without a restart."""
-    with small_disk(tmp_path / "disk", MIB) as disk:
-        platform = Platform(disk / "data")
+    with small_disk(tmp_path / "disk", DISK_MIB) as disk:
+        platform = ServerProcess(disk / "data")
         await platform.start()
         async with httpx.AsyncClient(base_url=platform.url, trust_env=False, timeout=30) as client:
 

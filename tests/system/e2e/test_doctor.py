@@ -10,10 +10,10 @@ import json
 import sqlite3
 from typing import Any
 
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 
 
-async def looked(platform: Platform, *arguments: str) -> tuple[int, dict[str, dict[str, Any]]]:
+async def run_doctor(platform: ServerProcess, *arguments: str) -> tuple[int, dict[str, dict[str, Any]]]:
     """Return the exit code and the checks by name."""
     code, out = await platform.run("doctor", "--json", *arguments)
     document = json.loads(out)
@@ -21,8 +21,8 @@ async def looked(platform: Platform, *arguments: str) -> tuple[int, dict[str, di
     return code, {check["name"]: check for check in document["looks"]}
 
 
-async def test_healthy_platform_passes_with_only_the_expected_warnings(platform: Platform) -> None:
-    code, checks = await looked(platform, "--url", platform.url)
+async def test_healthy_platform_passes_with_only_the_expected_warnings(platform: ServerProcess) -> None:
+    code, checks = await run_doctor(platform, "--url", platform.url)
     assert code == 0, checks
     warnings = {name: check["state"] for name, check in checks.items() if check["state"] != "well"}
     assert warnings == dict.fromkeys(("replica.url", "alerts", "canary: its notice"), "poor")
@@ -41,7 +41,7 @@ async def test_healthy_platform_passes_with_only_the_expected_warnings(platform:
     assert "The deployment works" in out
 
 
-async def test_broken_platform_fails_with_remedies_and_skips_the_canary(platform: Platform) -> None:
+async def test_broken_platform_fails_with_remedies_and_skips_the_canary(platform: ServerProcess) -> None:
     url = platform.url
     assert await platform.stop() == 0
     database = sqlite3.connect(platform.directory / "ledger.db")
@@ -49,7 +49,7 @@ async def test_broken_platform_fails_with_remedies_and_skips_the_canary(platform
     database.commit()
     database.close()
     (platform.directory / "master.key").chmod(0o644)
-    code, checks = await looked(platform, "--url", url)
+    code, checks = await run_doctor(platform, "--url", url)
     assert code == 1
     failed = {name for name, check in checks.items() if check["state"] == "ill"}
     assert failed == {

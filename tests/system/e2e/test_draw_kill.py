@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.support.drand import Fault, drand_double
 from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entrants, dying_draw
-from tests.support.e2e.running import START_TIMEOUT_S, Platform, wrong_clock
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, wrong_clock
 
 AHEAD_S = 40
 """How far the clock is set ahead after the first kill, so that the drand round is due."""
@@ -22,7 +22,7 @@ async def test_killed_draw_resumes_and_matches_its_proof(tmp_path: Path):
 
     Each entry is still decided and mailed once.
     """
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     with drand_double(lambda: round(1000 * (time.time() + AHEAD_S))) as drand:
         drand.late_ms = 3_600_000  # a round is assigned, but its signature is withheld
         platform.settings = drand.settings | SHORT_LEASES | {"VELTRIX_HTTP_PROCESSES": "2"}

@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.drand import PUBLIC_KEY, Fault, drand_double
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.site.mailed_codes import mailed_code
 
 
@@ -32,14 +32,14 @@ async def test_published_draw_files_verify_an_entrants_place(tmp_path):
 
     Verification needs the test key, so a test proof cannot pass as a real one.
     """
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     with drand_double() as lying, drand_double() as honest:
         lying.fault = Fault.OTHER_ROUND
         platform.settings = honest.settings | {"VELTRIX_DRAWS_BEACON_URLS": f"{lying.url},{honest.url}"}
         await platform.start()
         try:
             key = await platform.key()
-            event = await platform.open_event(key, draw={"closes_at": _in(seconds=15)})
+            event = await platform.open_event(key, draw={"closes_at": _from_now(seconds=15)})
             async with platform.public() as public:
                 entries = [await enter(platform, public, event, number) for number in range(3)]
                 path = f"/v1/events/{event}/draw"
@@ -66,5 +66,5 @@ async def test_published_draw_files_verify_an_entrants_place(tmp_path):
     assert (code, "Repeated 1 draw" in out) == (0, True), out
 
 
-def _in(**duration):
+def _from_now(**duration):
     return (datetime.now(UTC) + timedelta(**duration)).isoformat(timespec="seconds")

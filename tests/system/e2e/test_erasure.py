@@ -14,7 +14,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.replica.advice import follow_advice
 from veltrix.domain.commands import Envelope
 from veltrix.domain.decider import NEWEST_RULES
@@ -24,11 +24,11 @@ from veltrix.encoding.wire import decode_command
 NAME, EMAIL = "Zwetschgenbaum Quirin", "quirin.zwetschgenbaum@example.org"
 
 
-def _occurrences(directory: Path, needle: bytes) -> list[str]:
+def _files_containing(directory: Path, needle: bytes) -> list[str]:
     return [str(path) for path in directory.rglob("*") if path.is_file() and needle in path.read_bytes()]
 
 
-async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
+async def test_an_erased_person_is_readable_nowhere(platform: ServerProcess) -> None:
     """No file holds the name, the address or any key to the person's encrypted payloads."""
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
@@ -43,14 +43,14 @@ async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
         other = await http.post(path, json=person(3), headers={"idempotency-key": key_of(3)})
         link = response.json()["link"]
     await until(lambda: len(platform.mails()) >= 3, "three mails")
-    assert _occurrences(platform.directory / "spool", EMAIL.encode())
+    assert _files_containing(platform.directory / "spool", EMAIL.encode())
     keys_before = _vault_keys(platform.directory)
 
     async with platform.organizer(key) as client:
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         assert erased.status_code in (200, 201, 202, 204), erased.text
         spool = platform.directory / "spool"
-        await until(lambda: not _occurrences(spool, EMAIL.encode()), "the spooled mails to be gone")
+        await until(lambda: not _files_containing(spool, EMAIL.encode()), "the spooled mails to be gone")
         shown = await client.get(f"/v1/registrations/{response.json()['registration']['id']}")
         assert shown.status_code == 200
         assert shown.json()["erased"] is True
@@ -64,15 +64,15 @@ async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
     destroyed_keys = keys_before - _vault_keys(platform.directory)
     assert len(destroyed_keys) == 3, "expected one key per request, including the duplicate"
     for needle in (NAME.encode(), EMAIL.encode(), *destroyed_keys):
-        assert _occurrences(platform.directory, needle) == []
-    assert _boxes_that_open(platform.directory, EMAIL) == 0
-    assert _boxes_that_open(platform.directory, "person3@example.org") == 1
+        assert _files_containing(platform.directory, needle) == []
+    assert _count_readable_payloads(platform.directory, EMAIL) == 0
+    assert _count_readable_payloads(platform.directory, "person3@example.org") == 1
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
     assert json.loads(out)["verdict"] == "PASS"
 
 
-def _returned(notice: str) -> bytes:
+def _bounce_report(notice: str) -> bytes:
     """Return a mail server's bounce for the notice with this id."""
     text = f"""From: MAILER-DAEMON@mx.example
 To: no-reply@veltrix.invalid
@@ -126,7 +126,7 @@ def _copy(source: Path, target: Path) -> None:
         read.backup(written)
 
 
-def _boxes_that_open(directory: Path, email: str, boxes: int = 4) -> int:
+def _count_readable_payloads(directory: Path, email: str, boxes: int = 4) -> int:
     """Count the log's payloads that still decrypt to data containing `email`.
 
     `boxes` is the expected total.
@@ -137,19 +137,21 @@ def _boxes_that_open(directory: Path, email: str, boxes: int = 4) -> int:
         values = [value for (value,) in database.execute("SELECT value FROM records ORDER BY id")]
     finally:
         database.close()
-    payloads = [(envelope.event, box) for envelope in map(decode_command, values) for box in _boxes(envelope)]
+    payloads = [
+        (envelope.event, box) for envelope in map(decode_command, values) for box in _payloads(envelope)
+    ]
     assert len(payloads) == boxes
-    return sum(email.encode() in _opened(event, box, keys) for event, box in payloads)
+    return sum(email.encode() in _decrypt(event, box, keys) for event, box in payloads)
 
 
-def _boxes(envelope: Envelope) -> list[EncryptedPayload]:
+def _payloads(envelope: Envelope) -> list[EncryptedPayload]:
     """Return a command's own encrypted payload and those of its guests."""
     guests = getattr(envelope.body, "guests", None) or ()
     boxes = [envelope.box, *(guest.box for guest in guests if guest is not None)]
     return [box for box in boxes if box is not None]
 
 
-def _opened(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
+def _decrypt(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
     """Return the plaintext, or empty bytes if none of the keys fits."""
     aad = f"{event}\0{box.command}\0{box.key_id}\0{box.form_version}".encode()
     for key in keys:
@@ -158,7 +160,7 @@ def _opened(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
     return b""
 
 
-async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Platform) -> None:
+async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: ServerProcess) -> None:
     """The address stays suppressed, because the suppression is stored as a hash."""
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
@@ -187,13 +189,15 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Pla
         mia = {"name": "Mia", "role": "manager", "email": "mia@example.org"}
         await client.post("/v1/members", json=mia)
         await until(lambda: len(platform.mails()) == 4, "two test mails and the invitation")
-        report = _returned(export["events"][0]["notices"][0]["id"])
+        report = _bounce_report(export["events"][0]["notices"][0]["id"])
         bounced = await client.post("/v1/bounces", content=report, headers={"content-type": "message/rfc822"})
         assert bounced.status_code == 200, bounced.text
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         assert erased.status_code == 200, erased.text
         await until(lambda: len(platform.mails()) == 2, "the mails to be gone")
-        assert not _occurrences(platform.directory / "spool", EMAIL.encode()), "only others' mails may stay"
+        assert not _files_containing(platform.directory / "spool", EMAIL.encode()), (
+            "only others' mails may stay"
+        )
         after = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
         assert after["events"][0]["decisions"][0]["data"] is None
         assert NAME not in str(after)
@@ -211,16 +215,18 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Pla
             while await notice_statuses() != ["suppressed"]:  # noqa: ASYNC110 - polls another process
                 await asyncio.sleep(0.05)
         await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
-        await until(lambda: _boxes_that_open(platform.directory, EMAIL, 2) == 0, "the keys to be gone")
+        await until(
+            lambda: _count_readable_payloads(platform.directory, EMAIL, 2) == 0, "the keys to be gone"
+        )
     assert await platform.stop() == 0
     for needle in (NAME.encode(), EMAIL.encode(), b"zwetschgenbaum"):
-        assert _occurrences(platform.directory, needle) == []
+        assert _files_containing(platform.directory, needle) == []
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
 
 
 async def test_erasing_a_guest_keeps_the_contact_and_survives_restoring_an_old_vault(
-    platform: Platform, tmp_path: Path
+    platform: ServerProcess, tmp_path: Path
 ) -> None:
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
@@ -235,25 +241,25 @@ async def test_erasing_a_guest_keeps_the_contact_and_survives_restoring_an_old_v
         retry = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
         assert retry.status_code == 201, retry.text
         await until(lambda: len(platform.mails()) == 2, "the mails to contact and guest")
-        assert _occurrences(platform.directory / "spool", NAME.encode())
+        assert _files_containing(platform.directory / "spool", NAME.encode())
         _copy(platform.directory / "vault.db", tmp_path / "vault.db")
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         assert erased.status_code == 200, erased.text
         await until(lambda: not platform.mails(), "the mails that name the guest to be gone")
         assert "person1@example.org" in (await http.get(f"/v1/registrations/{link}")).text
         assert await platform.stop() == 0
-    assert _boxes_that_open(platform.directory, EMAIL) == 0
-    assert _boxes_that_open(platform.directory, "person1@example.org") == 2
+    assert _count_readable_payloads(platform.directory, EMAIL) == 0
+    assert _count_readable_payloads(platform.directory, "person1@example.org") == 2
     for needle in (NAME.encode(), EMAIL.encode()):
-        assert _occurrences(platform.directory, needle) == []
+        assert _files_containing(platform.directory, needle) == []
 
     for file in platform.directory.glob("vault.db*"):
         file.unlink()
     _copy(tmp_path / "vault.db", platform.directory / "vault.db")
-    assert _boxes_that_open(platform.directory, EMAIL) == 2
+    assert _count_readable_payloads(platform.directory, EMAIL) == 2
     await follow_advice(platform)
     await platform.start()
-    assert _boxes_that_open(platform.directory, EMAIL) == 0
+    assert _count_readable_payloads(platform.directory, EMAIL) == 0
     async with platform.public() as http:
         assert "person1@example.org" in (await http.get(f"/v1/registrations/{link}")).text
     code, out = await platform.run("audit", "--json")

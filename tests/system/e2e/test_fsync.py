@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.e2e.syscalls import STRACE, unsynced_acknowledgements
 from tests.support.engines import unavailable
 from tests.support.paths import SUPPORT
@@ -24,7 +24,7 @@ def _strace():
         unavailable("fsync before acknowledgement: strace is missing (apt-get install strace)")
 
 
-async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:
+async def _trace_appends(directory: Path, synchronous: str) -> tuple[int, int]:
     """Return the number of acknowledged appends, and how many of them were not yet synced."""
     trace, file = directory / "trace", directory / "log.db"
     script = SUPPORT / "e2e" / "append_and_say.py"
@@ -40,18 +40,18 @@ async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:
 
 async def test_fsync_returns_before_an_append_is_acknowledged(tmp_path: Path) -> None:
     """With the shipped setting no acknowledgement leaves while a write to the log is unsynced."""
-    assert await _appends(tmp_path, "FULL") == (10, 0)
+    assert await _trace_appends(tmp_path, "FULL") == (10, 0)
 
 
 async def test_the_check_notices_a_log_that_does_not_sync(tmp_path: Path) -> None:
     """With synchronous=OFF the same check fails: every acknowledgement came too early."""
-    assert await _appends(tmp_path, "OFF") == (10, 10)
+    assert await _trace_appends(tmp_path, "OFF") == (10, 10)
 
 
 async def test_fsync_returns_before_a_client_is_answered(tmp_path: Path) -> None:
     """A real server sends its 202 response only after the log is synced."""
     trace = tmp_path / "trace"
-    platform = Platform(tmp_path / "data", prefix=[*STRACE, "-o", str(trace)])
+    platform = ServerProcess(tmp_path / "data", prefix=[*STRACE, "-o", str(trace)])
     await platform.start()
     try:
         key = await platform.key()

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from tests.support.engines import unavailable
 
 SIZE_MIB = 24
 
 
 @pytest.fixture(params=["tmpfs", "ext4"])
-def small(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
+def tiny_disk(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
     """A small disk. On ext4 with blocks of 1 KiB, a file that SQLite maps into memory can lack blocks."""
     mounted = tmp_path / "disk"
     mounted.mkdir()
@@ -56,13 +56,13 @@ def fill(directory: Path, left_kib: int) -> Path:
 
 
 @pytest.mark.alike
-async def test_serve_and_audit_report_a_full_disk_and_work_once_space_is_freed(small: Path) -> None:
-    platform = Platform(small / "data")
+async def test_serve_and_audit_report_a_full_disk_and_work_once_space_is_freed(tiny_disk: Path) -> None:
+    platform = ServerProcess(tiny_disk / "data")
     await platform.start()
     await platform.open_event(await platform.key())
     assert await platform.stop() == 0
     for left_kib in (0, 30):
-        ballast = fill(small, left_kib)
+        ballast = fill(tiny_disk, left_kib)
         for command in (("serve", "--port", "0"), ("audit",)):
             code, output = await platform.run(*command)
             assert code == 3, (left_kib, command, code, output)
@@ -75,12 +75,12 @@ async def test_serve_and_audit_report_a_full_disk_and_work_once_space_is_freed(s
 
 
 @pytest.mark.alike
-async def test_a_disk_without_inodes_is_full(small: Path) -> None:
+async def test_a_disk_without_inodes_is_full(tiny_disk: Path) -> None:
     """There are bytes left, but no further file can be made: SQLite needs two for each database."""
-    platform = Platform(small / "data")
+    platform = ServerProcess(tiny_disk / "data")
     await platform.start()
     assert await platform.stop() == 0
-    filler = small / "crowd"
+    filler = tiny_disk / "crowd"
     filler.mkdir()
     with pytest.raises(OSError, match="No space left"):
         for number in range(1_000_000):

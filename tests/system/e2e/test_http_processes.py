@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 import psutil
 import pytest
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from veltrix.domain import limits
 
 PEOPLE = 40
@@ -26,7 +26,7 @@ PLANNED = 'veltrix_notices_planned_total{kind="confirmed"}'
 
 @pytest.mark.parametrize("platform", [SETTINGS], indirect=True, ids=["two"])
 async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_killed(
-    platform: Platform,
+    platform: ServerProcess,
 ) -> None:
     """The workers must neither exit before the main process nor outlive it."""
     key = await platform.key()
@@ -97,7 +97,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
     assert not psutil.pid_exists(first.pid)
 
 
-async def _streams_opened(platform: Platform, event: str, wanted: int) -> int:
+async def _streams_opened(platform: ServerProcess, event: str, wanted: int) -> int:
     """Try to open `wanted` streams at once, and return how many were accepted."""
     async with AsyncExitStack() as stack:
         responses = []
@@ -113,7 +113,7 @@ async def _streams_opened(platform: Platform, event: str, wanted: int) -> int:
         return sum(response.status_code == 200 for response in responses)
 
 
-async def _metric(platform: Platform, name: str) -> int:
+async def _metric(platform: ServerProcess, name: str) -> int:
     async with platform.public() as http:
         page = (await http.get("/metrics")).text
     match = re.search(rf"^{re.escape(name)} (\S+)$", page, re.MULTILINE)

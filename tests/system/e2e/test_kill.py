@@ -12,9 +12,9 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 
-HTTP = "VELTRIX_HTTP_PROCESSES"
+HTTP_PROCESSES = "VELTRIX_HTTP_PROCESSES"
 ROUNDS = int(os.environ.get("VELTRIX_TEST_KILLS", "6"))
 CLIENTS = 24
 
@@ -22,7 +22,7 @@ CLIENTS = 24
 class Crowd:
     """People who register one after the other, and try again with the same key until they are answered."""
 
-    def __init__(self, platform: Platform, event: str, seed: int) -> None:
+    def __init__(self, platform: ServerProcess, event: str, seed: int) -> None:
         self.platform = platform
         self.event = event
         self.random = random.Random(seed)
@@ -30,18 +30,18 @@ class Crowd:
         self.acknowledged: dict[int, dict[str, Any]] = {}
         self.answers: dict[int, dict[str, Any]] = {}
         self.up = asyncio.Event()
-        self.enough = asyncio.Event()
+        self.stop = asyncio.Event()
 
-    async def until_answered(self, count: int) -> None:
+    async def wait_for_decisions(self, count: int) -> None:
         await until(lambda: len(self.answers) >= count, f"{count} answers")
 
-    async def client(self) -> None:
+    async def run_client(self) -> None:
         """Register people one at a time until stopped, always finishing the current person."""
-        while not self.enough.is_set():
+        while not self.stop.is_set():
             number, self.next = self.next, self.next + 1
-            await self._until_answered(number)
+            await self._register_until_decided(number)
 
-    async def _until_answered(self, number: int) -> None:
+    async def _register_until_decided(self, number: int) -> None:
         while number not in self.answers:
             await self.up.wait()
             wait = self.random.choice(["wait=10", "respond-async"])
@@ -65,8 +65,10 @@ class Crowd:
 
 
 @pytest.mark.alike
-@pytest.mark.parametrize("platform", [{HTTP: "2"}, {HTTP: "0"}], indirect=True, ids=["several", "one"])
-async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
+@pytest.mark.parametrize(
+    "platform", [{HTTP_PROCESSES: "2"}, {HTTP_PROCESSES: "0"}], indirect=True, ids=["several", "one"]
+)
+async def test_acknowledged_commands_survive_kill_9(platform: ServerProcess) -> None:
     """The platform is killed at random moments under load, and nothing acknowledged is lost, duplicated or
     reordered.
 
@@ -79,19 +81,19 @@ async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
     event = await platform.open_event(key)
     crowd = Crowd(platform, event, seed)
     crowd.up.set()
-    clients = [asyncio.create_task(crowd.client()) for _ in range(CLIENTS)]
+    clients = [asyncio.create_task(crowd.run_client()) for _ in range(CLIENTS)]
     for _ in range(ROUNDS):
         target = len(crowd.answers) + rng.randrange(1, 80)
-        await crowd.until_answered(target)
+        await crowd.wait_for_decisions(target)
         await asyncio.sleep(rng.random() * 0.02)
-        if platform.settings[HTTP] != "0" and rng.random() < 0.5:
+        if platform.settings[HTTP_PROCESSES] != "0" and rng.random() < 0.5:
             rng.choice(platform.children()).kill()
             continue
         crowd.up.clear()
         await platform.kill()
         await platform.start()
         crowd.up.set()
-    crowd.enough.set()
+    crowd.stop.set()
     await asyncio.gather(*clients)
 
     rows = await platform.export(key, event)
@@ -119,7 +121,7 @@ async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
     assert json.loads(out)["verdict"] == "PASS"
 
 
-async def test_idempotency_key_replays_the_original_decision_after_a_restart(platform: Platform) -> None:
+async def test_idempotency_key_replays_the_original_decision_after_a_restart(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     path = f"/v1/events/{event}/registrations"

@@ -3,21 +3,21 @@
 import email
 import email.policy
 
-from tests.support.e2e.running import Platform, key_of, person, until
-from tests.support.invoices.business import BANK, SELLER, TAXED, paid, words
+from tests.support.e2e.running import ServerProcess, key_of, person, until
+from tests.support.invoices.business import BANK, SELLER, TAXED, post_payment, text_of_pdf
 from veltrix.texts import as_message_template, texts
 
-OWN_TEXT = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ link }}"}
+CUSTOM_TEMPLATE = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ link }}"}
 
 
-class House:
+class PlatformStub:
     """A stand-in for the in-process platform, because the payment helper only needs an `organizer` client."""
 
     def __init__(self, organizer):
         self.organizer = organizer
 
 
-async def mails_to(platform: Platform, address: str, count: int) -> list[email.message.EmailMessage]:
+async def mails_to(platform: ServerProcess, address: str, count: int) -> list[email.message.EmailMessage]:
     """Wait for `count` mails to an address, and return them oldest first."""
     await until(lambda: len(platform.mails(address)) >= count, f"{count} mails to {address}")
     files = sorted(platform.mails(address), key=lambda file: file.stat().st_mtime_ns)
@@ -33,12 +33,12 @@ def files_of(mail):
     }
 
 
-async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared_platform: Platform):
+async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared_platform: ServerProcess):
     """The confirmation carries the invoice even if the organizer has a custom template for it."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        assert (await organizer.put("/v1/templates/confirmed/en", json=OWN_TEXT)).status_code == 200
+        assert (await organizer.put("/v1/templates/confirmed/en", json=CUSTOM_TEMPLATE)).status_code == 200
         event = await shared_platform.open_event(key, **(TAXED | {"payment": {"transfer": BANK}}))
         page = (await http.get(f"/e/{event}?lang=en&step=details")).text
         assert "I need an invoice" in page
@@ -51,18 +51,18 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         [order] = await mails_to(shared_platform, "billed@example.org", 1)
         files = files_of(order)
         assert list(files) == ["PARTY-0001.pdf"]
-        pdf_text = words(files["PARTY-0001.pdf"])
+        pdf_text = text_of_pdf(files["PARTY-0001.pdf"])
         for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 before", "Reference"):
             assert text in pdf_text
         assert "Invoice PARTY-0001" in order.get_body(("plain",)).get_content()
         [registration] = (await organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        await paid(House(organizer), registration["id"], 11900)
+        await post_payment(PlatformStub(organizer), registration["id"], 11900)
         _, confirmed = await mails_to(shared_platform, "billed@example.org", 2)
         assert files_of(confirmed) == files, "a document never changes"
         assert confirmed["subject"] == "Your place"
 
 
-async def test_mails_without_an_invoice_do_not_wait(shared_platform: Platform):
+async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProcess):
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
@@ -80,7 +80,7 @@ async def test_mails_without_an_invoice_do_not_wait(shared_platform: Platform):
 
 
 async def test_mails_after_an_invoice_correction_attach_cancellation_and_replacement(
-    shared_platform: Platform,
+    shared_platform: ServerProcess,
 ):
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
@@ -106,7 +106,7 @@ async def test_mails_after_an_invoice_correction_attach_cancellation_and_replace
 
 
 async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_paid(
-    shared_platform: Platform,
+    shared_platform: ServerProcess,
 ):
     """The third ticket raises the total above the amount from which the law requires the buyer's address."""
     key = await shared_platform.key()
@@ -125,7 +125,7 @@ async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_p
         )
         assert added.status_code == 200, added.text
         await mails_to(shared_platform, "person4714@", 2)
-        await paid(House(organizer), registration, 35700)
+        await post_payment(PlatformStub(organizer), registration, 35700)
         mails = await mails_to(shared_platform, "person4714@", 3)
         bodies = [" ".join(mail.get_body(("plain",)).get_content().split()) for mail in mails]
         assert ["needs your full address" in text for text in bodies] == [False, True, True]
@@ -133,7 +133,9 @@ async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_p
         assert [settled in text for text in bodies] == [False, False, True]
 
 
-async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfer(shared_platform: Platform):
+async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfer(
+    shared_platform: ServerProcess,
+):
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
@@ -148,9 +150,9 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
             )
             ids.append(created.json()["registration"]["id"])
         [order] = await mails_to(shared_platform, "person4716@", 1)
-        [pdf_text] = [words(pdf) for pdf in files_of(order).values()]
+        [pdf_text] = [text_of_pdf(pdf) for pdf in files_of(order).values()]
         assert "Please pay €119.00 at the entrance of the event on " in " ".join(pdf_text.split())
-        await paid(House(organizer), ids[0], 11900)
+        await post_payment(PlatformStub(organizer), ids[0], 11900)
         _, confirmed = await mails_to(shared_platform, "person4716@", 2)
         body = " ".join(confirmed.get_body(("plain",)).get_content().split())
         assert "Invoice PARTY-0001 is paid: we have received €119.00." in body

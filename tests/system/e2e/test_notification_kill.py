@@ -11,14 +11,14 @@ from collections import Counter
 from email import message_from_bytes
 from pathlib import Path
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person, told
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person, wait_for_notices
 from tests.support.notification.mail_server import MailServer, certificate, serving
-from tests.support.webhook.receiver import a_receiver, accept, hang
+from tests.support.webhook.receiver import accept, hang, running_receiver
 
 PEOPLE = 6
 
 
-class Near(Platform):
+class ShortLeasePlatform(ServerProcess):
     """A platform with short notification leases that may send webhooks to loopback addresses."""
 
     def __init__(self, directory: Path, **settings: str) -> None:
@@ -34,7 +34,7 @@ class Near(Platform):
         return super().environment() | defaults | self._settings
 
 
-async def register(platform: Platform, event: str) -> None:
+async def register_people(platform: ServerProcess, event: str) -> None:
     async with platform.public() as client:
         for number in range(PEOPLE):
             response = await client.post(
@@ -47,8 +47,8 @@ async def register(platform: Platform, event: str) -> None:
 
 async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path):
     """The platform is killed after the requests have arrived, but before the receiver responds."""
-    platform = Near(tmp_path / "data")
-    async with a_receiver(hang) as receiver:
+    platform = ShortLeasePlatform(tmp_path / "data")
+    async with running_receiver(hang) as receiver:
         await platform.start()
         key = await platform.key()
         event = await platform.open_event(key)
@@ -56,17 +56,19 @@ async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path)
             body = {"url": receiver.url, "kinds": ["registration.confirmed"]}
             created = await client.post("/v1/endpoints", json=body)
             assert created.status_code == 201, created.text
-        await register(platform, event)
+        await register_people(platform, event)
         async with asyncio.timeout(START_TIMEOUT_S):
             while len(receiver.ids) < PEOPLE // 2:
-                receiver.came.clear()
-                await receiver.came.wait()
+                receiver.request_arrived.clear()
+                await receiver.request_arrived.wait()
         await platform.kill()
         before = len(receiver.ids)
         receiver.behaviour = accept
         await platform.start()
         async with platform.organizer(key) as client:
-            webhooks, mails = [await told(client, channel, PEOPLE) for channel in ("webhook", "email")]
+            webhooks, mails = [
+                await wait_for_notices(client, channel, PEOPLE) for channel in ("webhook", "email")
+            ]
         assert await platform.stop() == 0
     unknown = sum(row["outcome"] == "unknown" for view in webhooks for row in view["attempts"])
     duplicates = len(receiver.ids) - len(set(receiver.ids))
@@ -82,7 +84,7 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
     tls, _ = certificate(tmp_path)
     server = MailServer(mute=True)
     async with serving(server, tls=tls, login=True):
-        platform = Near(
+        platform = ShortLeasePlatform(
             tmp_path / "data",
             notification_channel="smtp",
             notification_sender="tickets@example.org",
@@ -95,7 +97,7 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
         await platform.start()
         key = await platform.key()
         event = await platform.open_event(key)
-        await register(platform, event)
+        await register_people(platform, event)
         async with asyncio.timeout(START_TIMEOUT_S):
             await server.reached.wait()
         await platform.kill()
@@ -104,7 +106,7 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
         server.release.set()
         await platform.start()
         async with platform.organizer(key) as client:
-            mails = await told(client, "email", PEOPLE)
+            mails = await wait_for_notices(client, "email", PEOPLE)
         assert await platform.stop() == 0
     unknown = sum(row["outcome"] == "unknown" for view in mails for row in view["attempts"])
     messages = Counter((to[0], message_from_bytes(mail)["Message-ID"]) for _, to, mail, _ in server.accepted)

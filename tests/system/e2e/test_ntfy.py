@@ -10,10 +10,10 @@ from contextlib import closing
 import httpx
 import pytest
 
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.engines import answers_http, free_port, running, unavailable
-from tests.support.observability.asking import prometheus, until
-from tests.support.observability.troubles import WITHIN_S, TroubledShop, TroubledStripe
+from tests.support.observability.prometheus_server import prometheus, until
+from tests.support.observability.troubles import WITHIN_S, FaultInjectingShop, FaultyStripe
 from veltrix.observability.prometheus import Target
 
 
@@ -34,7 +34,7 @@ def topic(engine_tools, tmp_path):
 
 @pytest.fixture
 async def platform(tmp_path):
-    started = Platform(tmp_path / "data")
+    started = ServerProcess(tmp_path / "data")
     started.settings["VELTRIX_WEBHOOKS_ALLOW_NETWORKS"] = "127.0.0.1/32"
     await started.start()
     yield started
@@ -72,21 +72,21 @@ async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
 @pytest.mark.timeout(600)
 async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic, engine_tools):
     """The test uses the production intervals, and expects the alert in both ntfy and Prometheus."""
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
 
     def expire_and_wait(key, monitoring):
-        with closing(TroubledShop(platform.url, key, stripe)) as shop:
+        with closing(FaultInjectingShop(platform.url, key, stripe)) as shop:
             stripe.secret, began_s = "rk_live_other", time.monotonic()
             shop.try_to_pay()
         for name, has_fired in (
-            ("Prometheus", lambda: monitoring.ask('ALERTS{alertstate="firing", kind="payments"}')),
+            ("Prometheus", lambda: monitoring.query('ALERTS{alertstate="firing", kind="payments"}')),
             ("ntfy", lambda: "Stripe refuses the API key of acme" in next(pushed)),
         ):
             until(has_fired, lambda name=name: name, timeout_s=began_s + WITHIN_S - time.monotonic())
             print(name, round(time.monotonic() - began_s))  # noqa: T201 - for docs/operators/monitoring.md
 
     with (
-        closing(TroubledStripe(prompt=True)) as stripe,
+        closing(FaultyStripe(prompt=True)) as stripe,
         httpx.stream("GET", f"{topic}/json", timeout=WITHIN_S, trust_env=False) as phone,
     ):
         pushed = phone.iter_lines()

@@ -12,15 +12,15 @@ import psutil
 import pytest
 
 from tests.payment_doubles import stripe
-from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import ServerProcess, key_of, person
 from veltrix.lab.load.client import HttpClient, Target
 
 PEOPLE = int(os.environ.get("TESTS_BUYERS", "2000"))
 CONNECTIONS = 50
-SHORT_S = 20.0
+UNANNOUNCED_WAIT_MAX_S = 20.0
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 REFRESH = re.compile(r'http-equiv="refresh" content="(\d+);url=([^"]+)"')
-WAITS = re.compile(r"about (\d+) (second|minute)")
+WAIT_ESTIMATE = re.compile(r"about (\d+) (second|minute)")
 
 
 class Browsers:
@@ -33,7 +33,7 @@ class Browsers:
         self._turns = asyncio.Semaphore(CONNECTIONS)  # FIFO, so that all buyers advance together
         self._free = [HttpClient(Target.of(url), timeout_s=120) for _ in range(CONNECTIONS)]
 
-    async def ask(self, method, path, body=None, headers=None):
+    async def request(self, method, path, body=None, headers=None):
         """Send a request as soon as a connection is free."""
         async with self._turns:
             client = self._free.pop()
@@ -47,7 +47,7 @@ class Browsers:
             await client.close()
 
 
-async def registered(client, event, number):
+async def timed_register(client, event, number):
     """Register one person, and return the link and the duration in seconds."""
     began_s, body = time.monotonic(), json.dumps(person(number)).encode()
     headers = {"idempotency-key": key_of(number)}
@@ -56,41 +56,43 @@ async def registered(client, event, number):
     return json.loads(response.body)["link"], time.monotonic() - began_s
 
 
-async def buys(browsers, double, event, number):
+async def buy_ticket(browsers, double, event, number):
     """Order, wait for the payment page and pay. Return the actual and the first announced wait in seconds."""
-    link, _ = await registered(browsers, event, number)
+    link, _ = await timed_register(browsers, event, number)
     began_s, estimate_s = time.monotonic(), 0
-    page = await browsers.ask("POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM)
+    page = await browsers.request("POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM)
     shown_s = time.monotonic()
     while True:
         assert page.status == 200, page.body
         after_s, next_url = REFRESH.search(page.body.decode()).groups()
         if next_url.startswith(double.url):
             break
-        if estimate := WAITS.search(page.body.decode()):
+        if estimate := WAIT_ESTIMATE.search(page.body.decode()):
             estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
         await asyncio.sleep(int(after_s))
-        page = await browsers.ask("GET", next_url)
+        page = await browsers.request("GET", next_url)
     took_s, waited_s = time.monotonic() - began_s, time.monotonic() - shown_s
-    assert estimate_s or waited_s < SHORT_S, f"somebody waited {waited_s:.0f} s and was not told how long"
+    assert estimate_s or waited_s < UNANNOUNCED_WAIT_MAX_S, (
+        f"somebody waited {waited_s:.0f} s and was not told how long"
+    )
     assert double.pay(next_url.rpartition("/")[2])
-    back = await browsers.ask("GET", f"/r/{link}/paid?lang=en")
+    back = await browsers.request("GET", f"/r/{link}/paid?lang=en")
     assert back.status == 303
     return took_s, estimate_s
 
 
-async def quick(browsers, event, first, until):
+async def median_registration_s(browsers, event, first, until):
     """Register repeatedly until the future `until` is done, and return the median duration."""
     times_s, number = [], first
     while not until.done():
-        times_s.append((await registered(browsers, event, number))[1])
+        times_s.append((await timed_register(browsers, event, number))[1])
         number += 1
         await asyncio.sleep(0.5)
     return sorted(times_s)[len(times_s) // 2]
 
 
 @asynccontextmanager
-async def a_shop(platform):
+async def rate_limited_shop(platform):
     """Connect the platform to a rate-limited fake Stripe, and yield the fake and an API key."""
     double = stripe.StripeDouble(per_second=25, prompt=True)
     await platform.stop()
@@ -108,18 +110,20 @@ async def a_shop(platform):
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_limit(
-    platform: Platform,
+    platform: ServerProcess,
 ) -> None:
     """The latency of another event during the rush is printed, but not asserted."""
-    async with a_shop(platform) as (double, key):
+    async with rate_limited_shop(platform) as (double, key):
         pools = [{"key": "main", "capacity": PEOPLE}]
         event = await platform.open_event(key, slug="paid", pools=pools, payment={"online": {}})
         other = await platform.open_event(key, slug="other", pools=pools)
         browsers, others = Browsers(platform.url), Browsers(platform.url)
-        before_s = await quick(others, other, 50_000, asyncio.ensure_future(asyncio.sleep(5)))
+        before_s = await median_registration_s(others, other, 50_000, asyncio.ensure_future(asyncio.sleep(5)))
         began_s = time.monotonic()
-        rush = asyncio.gather(*(buys(browsers, double, event, number) for number in range(1, PEOPLE + 1)))
-        during_s = await quick(others, other, 60_000, rush)
+        rush = asyncio.gather(
+            *(buy_ticket(browsers, double, event, number) for number in range(1, PEOPLE + 1))
+        )
+        during_s = await median_registration_s(others, other, 60_000, rush)
         waited = sorted(await rush)
         took_s, cpu = time.monotonic() - began_s, psutil.Process(platform.process.pid).cpu_times()
         rows = []

@@ -8,27 +8,27 @@ import httpx
 import pytest
 
 from tests.payment_doubles import mollie, stripe
-from tests.support.e2e.buyers import BACK_MINOR, LOOKS, PAYS, REFUNDS, Buyer
-from tests.support.e2e.running import Platform, person
+from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
+from tests.support.e2e.running import ServerProcess, person
 
 MOMENTS = [
-    (PAYS, "before", 0.0),
-    (PAYS, "after", 0.0),
-    (PAYS, "after", 0.02),
-    (LOOKS, "before", 0.0),
-    (LOOKS, "after", 0.005),
-    (LOOKS, "after", 0.02),
-    (LOOKS, "after", 0.05),
-    (REFUNDS, "before", 0.0),
-    (REFUNDS, "after", 0.0),
-    (REFUNDS, "after", 0.02),
+    (CREATE_SESSION, "before", 0.0),
+    (CREATE_SESSION, "after", 0.0),
+    (CREATE_SESSION, "after", 0.02),
+    (GET_SESSION, "before", 0.0),
+    (GET_SESSION, "after", 0.005),
+    (GET_SESSION, "after", 0.02),
+    (GET_SESSION, "after", 0.05),
+    (CREATE_REFUND, "before", 0.0),
+    (CREATE_REFUND, "after", 0.0),
+    (CREATE_REFUND, "after", 0.02),
 ]
 """Kill points: a request to the provider, before or after it takes effect, and a delay in seconds."""
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> None:
+async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -> None:
     """Each buyer ends up with one ticket, one payment and one refund."""
     double = stripe.StripeDouble()
     await platform.stop()
@@ -36,7 +36,7 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
     await platform.start()
     buyer = Buyer(platform, double, await platform.key())
     account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
-    await buyer.ask("PUT", "/v1/payment-account", account)
+    await buyer.request("PUT", "/v1/payment-account", account)
     event = await platform.open_event(await platform.key(), payment={"online": {}})
     for number, moment in enumerate(MOMENTS, start=1):
         double.notices.clear()
@@ -53,7 +53,7 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
         ]
         assert [
             (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
-        ] == [("complete", BACK_MINOR)]
+        ] == [("complete", REFUND_MINOR)]
     rows = await platform.export(await platform.key(), event)
     assert [row["status"] for row in rows] == ["confirmed"] * len(MOMENTS)
     code, out = await platform.run("audit", "--json")
@@ -61,7 +61,7 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
     double.close()
 
 
-async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platform: Platform) -> None:
+async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platform: ServerProcess) -> None:
     """The platform is killed just after Mollie creates the payment.
 
     The buyer's return confirms the ticket.
@@ -72,9 +72,9 @@ async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platfo
         await platform.start()
         key = await platform.key()
         buyer = Buyer(platform, double, key)
-        await buyer.ask("PUT", "/v1/payment-account", double.account)
+        await buyer.request("PUT", "/v1/payment-account", double.account)
         event = await platform.open_event(key, payment={"online": {}})
-        order = await buyer.ask("POST", f"/v1/events/{event}/registrations", person(1), 1)
+        order = await buyer.request("POST", f"/v1/events/{event}/registrations", person(1), 1)
         path = f"/v1/registrations/{order['registration']['id']}"
         buyer.die_at(("POST", "payments"), "after", 0.0)
         payment = await buyer.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.e2e.running import WrongPlatform, key_of, person, until
+from tests.support.e2e.running import SkewedClockPlatform, key_of, person, until
 
 AHEAD_S = 600
 """Seconds until the reminders are due. The test skips this time by advancing the clock."""
@@ -16,7 +16,7 @@ AHEAD_S = 600
 @pytest.fixture
 async def platform(tmp_path):
     """A platform whose clock the test advances."""
-    started = WrongPlatform(tmp_path / "data")
+    started = SkewedClockPlatform(tmp_path / "data")
     started.set_clock(0)
     await started.start()
     yield started
@@ -24,7 +24,7 @@ async def platform(tmp_path):
 
 
 async def test_only_confirmed_attendees_are_reminded_once_a_day_before_the_start(
-    platform: WrongPlatform,
+    platform: SkewedClockPlatform,
 ) -> None:
     key = await platform.key()
     now = datetime.now(UTC).replace(microsecond=0)  # an event begins at a whole second

@@ -10,7 +10,7 @@ import sqlite3
 from pathlib import Path
 from typing import Any
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.replica.advice import follow_advice
 
 EMAIL = "person1@example.org"
@@ -25,7 +25,7 @@ def _keys(directory: Path) -> set[str]:
         database.close()
 
 
-async def _register(platform: Platform, event: str, *numbers: int) -> list[str]:
+async def _register(platform: ServerProcess, event: str, *numbers: int) -> list[str]:
     """Register these persons; returns their links."""
     links = []
     async with platform.public() as http:
@@ -40,18 +40,18 @@ async def _register(platform: Platform, event: str, *numbers: int) -> list[str]:
     return links
 
 
-async def _erase(platform: Platform, key: str, event: str) -> None:
+async def _erase(platform: ServerProcess, key: str, event: str) -> None:
     async with platform.organizer(key) as client:
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         assert erased.is_success, erased.text
 
 
-def _decided(rows: list[dict[str, Any]]) -> list[tuple[object, ...]]:
+def _decision_fields(rows: list[dict[str, Any]]) -> list[tuple[object, ...]]:
     """Return the export fields that do not depend on keys, which an older vault may lack."""
     return [tuple(row[name] for name in ("id", "status", "arrival", "decided_at", "version")) for row in rows]
 
 
-def _back_up(platform: Platform, *names: str) -> Path:
+def _back_up(platform: ServerProcess, *names: str) -> Path:
     """Copy the named files of a stopped platform, and return the backup directory."""
     directory = platform.directory.parent / "backup"
     directory.mkdir()
@@ -60,14 +60,14 @@ def _back_up(platform: Platform, *names: str) -> Path:
     return directory
 
 
-def _put_back(platform: Platform, backup: Path) -> None:
+def _restore_files(platform: ServerProcess, backup: Path) -> None:
     for file in backup.iterdir():
         for suffix in ("-wal", "-shm"):
             (platform.directory / f"{file.name}{suffix}").unlink(missing_ok=True)
         shutil.copy(file, platform.directory / file.name)
 
 
-async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Platform) -> None:
+async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     erased, other = await _register(platform, event, 1, 2)
@@ -77,7 +77,7 @@ async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Platf
     await _erase(platform, key, event)
     assert await platform.stop() == 0
     (erased_key,) = _keys(backup) - _keys(platform.directory)
-    _put_back(platform, backup)
+    _restore_files(platform, backup)
     assert erased_key in _keys(platform.directory)
     await follow_advice(platform)
     await platform.start()
@@ -90,7 +90,7 @@ async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Platf
 
 
 async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_log(
-    platform: Platform,
+    platform: ServerProcess,
 ) -> None:
     """The audit then reports the two later orders, whose keys the older vault lacks."""
     key = await platform.key()
@@ -101,22 +101,24 @@ async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_
     await platform.start()
     await _register(platform, event, 2, 3)
     await _erase(platform, key, event)
-    before = _decided(await platform.export(key, event))
+    before = _decision_fields(await platform.export(key, event))
     assert await platform.stop() == 0
-    _put_back(platform, backup)
+    _restore_files(platform, backup)
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
         registration = (await http.get(f"/v1/registrations/{erased}")).json()
         assert (registration["erased"], registration["contact"]) == (True, None)
-    assert _decided(await platform.export(key, event)) == before
+    assert _decision_fields(await platform.export(key, event)) == before
     code, out = await platform.run("audit", "--json")
     audit = json.loads(out)
     assert (code, audit["difference"], audit["journal"]["problems"]) == (1, None, []), out
     assert [loss["owner"] for loss in audit["vault"]["losses"]] == ["person", "person"]
 
 
-async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_them(platform: Platform) -> None:
+async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_them(
+    platform: ServerProcess,
+) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     await _register(platform, event, 1)
@@ -127,7 +129,7 @@ async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_the
     await _register(platform, event, 2, 3)
     await until(lambda: len(platform.mails()) == 3, "all mails")
     assert await platform.stop() == 0
-    _put_back(platform, backup)
+    _restore_files(platform, backup)
     for mail in platform.mails():
         mail.unlink()
     code, out = await platform.run("restore", "--json")
@@ -152,12 +154,12 @@ async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_the
     await until(lambda: len(platform.mails()) == 3, "the mails that were held")
 
 
-async def test_lost_ledger_is_rebuilt_from_the_log_without_resending_mails(platform: Platform) -> None:
+async def test_lost_ledger_is_rebuilt_from_the_log_without_resending_mails(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     await _register(platform, event, 1, 2)
     await until(lambda: len(platform.mails()) == 2, "the mails")
-    before = _decided(await platform.export(key, event))
+    before = _decision_fields(await platform.export(key, event))
     assert await platform.stop() == 0
     for lost in [*platform.directory.glob("ledger.db*"), *platform.directory.glob("notices.db*")]:
         lost.unlink()
@@ -170,10 +172,12 @@ async def test_lost_ledger_is_rebuilt_from_the_log_without_resending_mails(platf
     await _register(platform, event, 3)
     await until(lambda: len(platform.mails()) == 1, "the mail for the new registration")
     assert b"person3@example.org" in platform.mails()[0].read_bytes()
-    assert _decided(await platform.export(key, event))[: len(before)] == before
+    assert _decision_fields(await platform.export(key, event))[: len(before)] == before
 
 
-async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed(platform: Platform) -> None:
+async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed(
+    platform: ServerProcess,
+) -> None:
     """Otherwise mails could be sent from half-restored data."""
     assert await platform.stop() == 0
     (platform.directory / "restoring").touch()
@@ -185,7 +189,7 @@ async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed
 
 
 async def test_lost_log_is_replaced_by_a_new_generation_that_keeps_links_and_order(
-    platform: Platform, tmp_path: Path
+    platform: ServerProcess, tmp_path: Path
 ) -> None:
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 2}])

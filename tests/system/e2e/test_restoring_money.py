@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from tests.support.e2e.buyers import Buyer
-from tests.support.e2e.running import Platform, person, until
+from tests.support.e2e.running import ServerProcess, person, until
 from tests.support.filling.provider import Provider, restored_provider
 from tests.support.paths import RELEASED
 from tests.support.released.stored import Release
@@ -17,13 +17,13 @@ from tests.support.released.stored import Release
 ONLINE = {"payment": {"online": {}}, "refund_steps": [{"hours": 24, "percent": 80}]}
 
 
-def use(platform: Platform, provider: Provider) -> None:
+def use_provider(platform: ServerProcess, provider: Provider) -> None:
     platform.settings |= {f"VELTRIX_PAYMENTS_{name}_URL": provider.url for name in ("STRIPE", "MOLLIE")}
 
 
 async def buy(client: Buyer, event: str, number: int):
     """Buy a ticket, and return the registration's path, the payment id and the provider's payment."""
-    order = await client.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
+    order = await client.request("POST", f"/v1/events/{event}/registrations", person(number), number)
     path = f"/v1/registrations/{order['registration']['id']}"
     payment = await client.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
     page = payment["url"].rpartition("/")[2]
@@ -32,20 +32,20 @@ async def buy(client: Buyer, event: str, number: int):
     return path, payment["id"], client.double.payments[page]
 
 
-async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platform, tmp_path) -> None:
+async def test_the_restore_passes_only_once_the_money_is_settled(platform: ServerProcess, tmp_path) -> None:
     """The report names the unknown payer and the refunded ticket. A later refund sends only the remainder."""
     with closing(Provider()) as stripe:
-        use(platform, stripe)
+        use_provider(platform, stripe)
         await platform.stop()
         await platform.start()
         key = await platform.key()
         client, event = Buyer(platform, stripe, key), await platform.open_event(key, **ONLINE)
         account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
-        await client.ask("PUT", "/v1/payment-account", account)
+        await client.request("PUT", "/v1/payment-account", account)
         ada, ada_payment, ada_page = await buy(client, event, 1)
         assert (await platform.run("backup", str(tmp_path / "backups")))[0] == 0
         _, _, lost_page = await buy(client, event, 2)
-        await client.ask("POST", f"{ada}/refunds", {"payment": ada_payment, "amount_minor": 250}, 100)
+        await client.request("POST", f"{ada}/refunds", {"payment": ada_payment, "amount_minor": 250}, 100)
         await until(lambda: bool(ada_page.refunds), "the refund")
         await platform.stop()
         shutil.rmtree(platform.directory)
@@ -68,14 +68,14 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platf
         code, out = await platform.run("restore", "--check")
         assert (code, "person2@example.org" in out, "VERDICT OPEN" in out) == (1, True, True)
         assert (await platform.run("restore", "--check", "--new-log"))[0] == 2
-        await client.ask("POST", f"{ada}/cancel", {}, 101)
-        await client.ask("POST", f"{ada}/money-returns", {}, 102)
+        await client.request("POST", f"{ada}/cancel", {}, 101)
+        await client.request("POST", f"{ada}/money-returns", {}, 102)
         await until(lambda: ada_page.refunded == 2500, "the rest of the refund")
-        (item,) = (await client.ask("GET", "/v1/unaccounted-payments"))["items"]
-        await client.ask("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
+        (item,) = (await client.request("GET", "/v1/unaccounted-payments"))["items"]
+        await client.request("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
         await client.until(ada, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
         assert (ada_page.refunds[0].amount, lost_page.refunded) == (250, 2500)
-        await client.ask("POST", "/v1/restore/resolve", {"resume_sales": [event]})
+        await client.request("POST", "/v1/restore/resolve", {"resume_sales": [event]})
         assert await platform.run("payments", "check") == (0, "Compared 2 payments: no differences.\n")
         code, out = await platform.run("restore", "--check", "--json")
         assert (code, json.loads(out)["verdict"]) == (0, "PASS")
@@ -88,12 +88,12 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platf
 @pytest.mark.alike
 @pytest.mark.parametrize("rules_version", ["10", "11"])
 async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path, rules_version) -> None:
-    release, platform = Release(RELEASED / "0.7.0"), Platform(tmp_path / "data")
+    release, platform = Release(RELEASED / "0.7.0"), ServerProcess(tmp_path / "data")
     platform.directory.mkdir(mode=0o700)
     release.unpack_embedded(platform.directory)
     platform.settings["VELTRIX_PROCESSING_RULES_VERSION"] = rules_version
     with restored_provider(release.provider_state("embedded")) as stripe:
-        use(platform, stripe)
+        use_provider(platform, stripe)
         paid = [page for page in stripe.payments.values() if page.state == "complete"]
         stripe.refund_in_dashboard(next(page.id for page in paid if not (page.refunds or page.disputed)), 100)
         report = json.loads((await platform.run("restore", "--json"))[1])

@@ -13,12 +13,12 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from tests.support.platforms import SharedPlatform
 from veltrix.domain import limits
 
 PEOPLE = 80
-LIST = "name,email\n" + "".join(f"P {number},p{number}@example.org\n" for number in range(PEOPLE))
+PEOPLE_CSV = "name,email\n" + "".join(f"P {number},p{number}@example.org\n" for number in range(PEOPLE))
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +31,9 @@ def two_processes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedPl
     running.close()
 
 
-async def ask(platform: Platform, key: str, method: str, path: str, **options: Any) -> httpx.Response:
+async def send_request(
+    platform: ServerProcess, key: str, method: str, path: str, **options: Any
+) -> httpx.Response:
     """Send a request on a new connection: as the organizer, or anonymously if `key` is empty."""
     async with platform.organizer(key) if key else platform.public() as http:
         return await http.request(method, path, **options)
@@ -41,11 +43,13 @@ async def ask(platform: Platform, key: str, method: str, path: str, **options: A
 async def test_concurrent_imports_of_one_list_register_nobody_twice(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    options = {"content": LIST, "headers": {"content-type": "text/csv"}}
+    options = {"content": PEOPLE_CSV, "headers": {"content-type": "text/csv"}}
 
     async def import_people() -> int:
         while True:  # if all four reach the same process, one gets a 503
-            response = await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **options)
+            response = await send_request(
+                two_processes, key, "POST", f"/v1/events/{event}/imports", **options
+            )
             if response.status_code != 503:
                 break
             await asyncio.sleep(int(response.headers["retry-after"]))
@@ -61,7 +65,7 @@ async def test_access_code_guess_limit_is_shared_between_processes(two_processes
 
     async def try_code(code: str) -> int:
         path = f"/v1/events/{event}/codes"
-        return (await ask(two_processes, "", "POST", path, json={"code": code})).status_code
+        return (await send_request(two_processes, "", "POST", path, json={"code": code})).status_code
 
     assert await try_code("summer") == 200
     statuses = await asyncio.gather(
@@ -76,28 +80,28 @@ async def test_each_job_runs_once_although_both_processes_poll_for_jobs(
 ) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    options = {"content": LIST, "headers": {"content-type": "text/csv"}}
-    await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **options)
+    options = {"content": PEOPLE_CSV, "headers": {"content-type": "text/csv"}}
+    await send_request(two_processes, key, "POST", f"/v1/events/{event}/imports", **options)
     actions = [{"action": "add_tag", "tag": f"tag {number}"} for number in range(4)]
     path = f"/v1/events/{event}/actions"
     responses = await asyncio.gather(
-        *(ask(two_processes, key, "POST", path, json=action) for action in actions)
+        *(send_request(two_processes, key, "POST", path, json=action) for action in actions)
     )
     jobs = [response.json()["id"] for response in responses]
 
     async def run_to_completion(job: str) -> dict[str, int]:
-        state = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
+        state = (await send_request(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
         while state["ended_at"] is None:
             if state["status"] == "preview":
-                await ask(two_processes, key, "POST", f"/v1/jobs/{job}/begin")
-            state = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
+                await send_request(two_processes, key, "POST", f"/v1/jobs/{job}/begin")
+            state = (await send_request(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
         counts: dict[str, int] = state["counts"]
         return counts
 
     async with asyncio.timeout(120):
         assert await asyncio.gather(*map(run_to_completion, jobs)) == [{"done": PEOPLE}] * 4
     (row,) = (
-        await ask(two_processes, key, "GET", f"/v1/events/{event}/registrations?q=p7@example.org")
+        await send_request(two_processes, key, "GET", f"/v1/events/{event}/registrations?q=p7@example.org")
     ).json()["items"]
     assert sorted(row["tags"]) == [action["tag"] for action in actions], (
         "changes at the same time are all kept"
@@ -107,15 +111,17 @@ async def test_each_job_runs_once_although_both_processes_poll_for_jobs(
 async def test_new_ticket_type_is_immediately_known_to_every_process(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    categories = (await ask(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
+    categories = (await send_request(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
     keys = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in categories]
     for number in range(15):
         keys.append({"key": f"new-{number}", "pools": keys[0]["pools"]})
-        changed = await ask(two_processes, key, "PATCH", f"/v1/events/{event}", json={"categories": keys})
+        changed = await send_request(
+            two_processes, key, "PATCH", f"/v1/events/{event}", json={"categories": keys}
+        )
         assert changed.status_code == 200, changed.text
         row = f"name,email,categories\nAda,ada@example.org,new-{number}\n"
         path = f"/v1/events/{event}/imports?dry_run=true"
-        response = await ask(
+        response = await send_request(
             two_processes, key, "POST", path, content=row, headers={"content-type": "text/csv"}
         )
         assert '"accepted":1' in response.text, response.text

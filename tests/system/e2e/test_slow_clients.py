@@ -8,13 +8,13 @@ from pathlib import Path
 
 import httpx
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person
+from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, key_of, person
 
-FILES = 300
+OPEN_FILES_MAX = 300
 CLIENTS = 400
 
 
-async def held_open(url: str, number: int) -> None:
+async def hold_connection(url: str, number: int) -> None:
     """Connect from one of ten loopback addresses, and never finish the headers."""
     address = httpx.URL(url)
     reader, writer = await asyncio.open_connection(
@@ -27,7 +27,7 @@ async def held_open(url: str, number: int) -> None:
         writer.transport.abort()
 
 
-async def registered(url: str, event: str) -> int:
+async def register_with_retry(url: str, event: str) -> int:
     """Retry a registration with the same idempotency key, and return the final status code."""
     async with asyncio.timeout(START_TIMEOUT_S):
         while True:
@@ -49,13 +49,13 @@ async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
 
     The log reports that once, and `doctor` has a remedy.
     """
-    ulimit_prefix = ("sh", "-c", f'ulimit -n {FILES}; exec "$@"', "sh")
-    platform = Platform(tmp_path / "data", ulimit_prefix)
+    ulimit_prefix = ("sh", "-c", f'ulimit -n {OPEN_FILES_MAX}; exec "$@"', "sh")
+    platform = ServerProcess(tmp_path / "data", ulimit_prefix)
     await platform.start()
     event = await platform.open_event(await platform.key())
-    crowd = [asyncio.create_task(held_open(platform.url, number)) for number in range(CLIENTS)]
+    crowd = [asyncio.create_task(hold_connection(platform.url, number)) for number in range(CLIENTS)]
     try:
-        assert await registered(platform.url, event) == 201
+        assert await register_with_retry(platform.url, event) == 201
         code, out = await platform.run("doctor", "--url", platform.url, "--json", "--no-canary")
         assert code == 0, out
         checks = json.loads(out)["looks"]

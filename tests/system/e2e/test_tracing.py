@@ -9,15 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.e2e.running import Platform, key_of, person
-from tests.support.observability.collector import Collector, Received, collecting
+from tests.support.e2e.running import ServerProcess, key_of, person
+from tests.support.observability.collector import Collector, ReceivedSpan, collecting
 
-CALLER = "0af7651916cd43dd8448eb211c80319c"
-SPAN = "b7ad6b7169203331"
-HOSTILE = ("00-" + "0" * 32 + f"-{SPAN}-01", f"00-{CALLER}-{SPAN}-01-x", "é" * 20, "00-" + "f" * 4000)
+CALLER_TRACE_ID = "0af7651916cd43dd8448eb211c80319c"
+CALLER_SPAN_ID = "b7ad6b7169203331"
+INVALID_TRACEPARENTS = (
+    "00-" + "0" * 32 + f"-{CALLER_SPAN_ID}-01",
+    f"00-{CALLER_TRACE_ID}-{CALLER_SPAN_ID}-01-x",
+    "é" * 20,
+    "00-" + "f" * 4000,
+)
 
 
-class Traced(Platform):
+class TracedPlatform(ServerProcess):
     """A platform that sends its spans to a collector."""
 
     def __init__(self, directory: Path, endpoint: str, ratio: str = "1", *, trust: bool = False) -> None:
@@ -40,9 +45,9 @@ def collector() -> Iterator[Collector]:
 
 
 @pytest.fixture
-async def traced(tmp_path: Path, collector: Collector) -> AsyncIterator[Traced]:
+async def traced(tmp_path: Path, collector: Collector) -> AsyncIterator[TracedPlatform]:
     """A platform that traces everything."""
-    running = Traced(tmp_path / "data", collector.url)
+    running = TracedPlatform(tmp_path / "data", collector.url)
     await running.start()
     try:
         yield running
@@ -50,7 +55,7 @@ async def traced(tmp_path: Path, collector: Collector) -> AsyncIterator[Traced]:
         await running.stop()
 
 
-async def register(platform: Platform, number: int, event: str, traceparent: str | bytes = "") -> str:
+async def register(platform: ServerProcess, number: int, event: str, traceparent: str | bytes = "") -> str:
     """Register one person, and return the trace id from the response."""
     headers = {b"idempotency-key": key_of(number).encode()}
     if traceparent:
@@ -63,34 +68,46 @@ async def register(platform: Platform, number: int, event: str, traceparent: str
     return response.headers["x-trace-id"]
 
 
-def of(spans: Sequence[Received], trace_id: str) -> dict[str, list[Received]]:
+def spans_by_name(spans: Sequence[ReceivedSpan], trace_id: str) -> dict[str, list[ReceivedSpan]]:
     """Return the spans of one trace, grouped by name."""
-    by_name: dict[str, list[Received]] = {}
+    by_name: dict[str, list[ReceivedSpan]] = {}
     for span in spans:
         if span.trace_id == trace_id:
             by_name.setdefault(span.name, []).append(span)
     return by_name
 
 
-PROCESSES_APART_NS = 1_000_000
+CLOCK_TOLERANCE_NS = 1_000_000
 """Each process aligns its span clock with the wall clock once, to within a millisecond."""
 REQUEST = "POST /v1/events/{event}/registrations"
-ALL = {REQUEST, "append", "wait for the decision", "process", "decide", "commit", "publish", "plan notices",
-       "send notice"}  # fmt: skip
+SPAN_NAMES = {
+    REQUEST,
+    "append",
+    "wait for the decision",
+    "process",
+    "decide",
+    "commit",
+    "publish",
+    "plan notices",
+    "send notice",
+}
 
 
 async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
-    traced: Traced, collector: Collector
+    traced: TracedPlatform, collector: Collector
 ) -> None:
     event = await traced.open_event(await traced.key())
     trace_id = await register(traced, 1, event)
     spans = await asyncio.to_thread(
         collector.until,
-        lambda spans: of(spans, trace_id).keys() >= ALL and any(span.name == "batch" for span in spans),
+        lambda spans: (
+            spans_by_name(spans, trace_id).keys() >= SPAN_NAMES
+            and any(span.name == "batch" for span in spans)
+        ),
     )
-    tree = of(spans, trace_id)
-    assert tree.keys() == ALL
-    assert {name: len(group) for name, group in tree.items()} == dict.fromkeys(ALL, 1)
+    tree = spans_by_name(spans, trace_id)
+    assert tree.keys() == SPAN_NAMES
+    assert {name: len(group) for name, group in tree.items()} == dict.fromkeys(SPAN_NAMES, 1)
     [root] = tree[REQUEST]
     assert root.parent_id == ""
     by_id = {group[0].span_id: group[0] for group in tree.values()}
@@ -99,7 +116,7 @@ async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
         assert span.start_ns <= span.end_ns
         assert root.start_ns <= span.start_ns
     starts = [tree[name][0].start_ns for name in (REQUEST, "append", "process", "publish", "send notice")]
-    assert all(later > earlier - PROCESSES_APART_NS for earlier, later in pairwise(starts)), starts
+    assert all(later > earlier - CLOCK_TOLERANCE_NS for earlier, later in pairwise(starts)), starts
     [sent], [process] = tree["send notice"], tree["process"]
     assert sent.attributes["veltrix.outcome"] == "accepted"
     assert not sent.failed
@@ -112,41 +129,44 @@ async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
 
 
 async def test_valid_traceparent_is_continued_and_invalid_ones_start_a_new_trace(
-    traced: Traced, collector: Collector
+    traced: TracedPlatform, collector: Collector
 ) -> None:
     event = await traced.open_event(await traced.key())
-    assert await register(traced, 1, event, f"00-{CALLER}-{SPAN}-00") == CALLER
-    new_traces = [await register(traced, number, event, text) for number, text in enumerate(HOSTILE, 2)]
-    assert len({*new_traces, CALLER}) == len(HOSTILE) + 1
+    assert await register(traced, 1, event, f"00-{CALLER_TRACE_ID}-{CALLER_SPAN_ID}-00") == CALLER_TRACE_ID
+    new_traces = [
+        await register(traced, number, event, text) for number, text in enumerate(INVALID_TRACEPARENTS, 2)
+    ]
+    assert len({*new_traces, CALLER_TRACE_ID}) == len(INVALID_TRACEPARENTS) + 1
     spans = await asyncio.to_thread(
         collector.until,
         lambda spans: all(
-            of(spans, trace_id).keys() >= {REQUEST, "send notice"} for trace_id in [CALLER, *new_traces]
+            spans_by_name(spans, trace_id).keys() >= {REQUEST, "send notice"}
+            for trace_id in [CALLER_TRACE_ID, *new_traces]
         ),
     )
-    assert [span.parent_id for span in of(spans, CALLER)[REQUEST]] == [SPAN]
-    assert all(of(spans, trace_id)[REQUEST][0].parent_id == "" for trace_id in new_traces)
+    assert [span.parent_id for span in spans_by_name(spans, CALLER_TRACE_ID)[REQUEST]] == [CALLER_SPAN_ID]
+    assert all(spans_by_name(spans, trace_id)[REQUEST][0].parent_id == "" for trace_id in new_traces)
 
 
 async def test_callers_sampled_flag_counts_only_when_callers_are_trusted(
     tmp_path: Path, collector: Collector
 ) -> None:
     for trusted in (False, True):
-        platform = Traced(tmp_path / f"trusted-{trusted}", collector.url, "0", trust=trusted)
+        platform = TracedPlatform(tmp_path / f"trusted-{trusted}", collector.url, "0", trust=trusted)
         await platform.start()
         event = await platform.open_event(await platform.key())
         await register(platform, 1, event)
-        await register(platform, 2, event, f"00-{CALLER}-{SPAN}-01")
+        await register(platform, 2, event, f"00-{CALLER_TRACE_ID}-{CALLER_SPAN_ID}-01")
         assert await platform.stop() == 0
         trace_ids = {span.trace_id for span in collector.spans if span.name != "batch" and span.parent_id}
-        assert CALLER in trace_ids if trusted else not collector.spans
+        assert CALLER_TRACE_ID in trace_ids if trusted else not collector.spans
 
 
 async def test_failing_collector_drops_spans_without_affecting_requests(
     tmp_path: Path, collector: Collector
 ) -> None:
     collector.status = 500
-    platform = Traced(tmp_path / "data", collector.url)
+    platform = TracedPlatform(tmp_path / "data", collector.url)
     await platform.start()
     try:
         event = await platform.open_event(await platform.key())

@@ -8,9 +8,9 @@ import tempfile
 import psutil
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.imports.files import send
 from tests.support.imports.sheets import XLSX, bomb_xlsx, sparse_xlsx
+from tests.support.platform import person, running_platform
 from veltrix.adapters.isolation import Processes
 
 MIB = 1024**2
@@ -26,12 +26,12 @@ async def test_a_file_that_unpacks_to_too_much_is_refused(build_file, tmp_path, 
     """The error has a remedy, and no process or temporary file is left behind."""
     content, earlier_children = build_file(), psutil.Process().children()
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
-    async with a_house(isolation=Processes(1)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": PEOPLE}])
-        importing = asyncio.create_task(send(house, event, content, XLSX))
+    async with running_platform(isolation=Processes(1)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": PEOPLE}])
+        importing = asyncio.create_task(send(platform, event, content, XLSX))
         registered = 0
         while not importing.done() and registered < PEOPLE:
-            response = await house.register(event, person(f"P{registered}"))
+            response = await platform.register(event, person(f"P{registered}"))
             assert response.status_code == 201
             registered += 1
         _, problem = await importing

@@ -5,20 +5,20 @@ import zipfile
 
 from PIL import Image
 
-from tests.support.house import person
-from tests.support.invoices.attachments import files_of, found
-from tests.support.invoices.business import a_business, books, invoiced, registered
+from tests.support.invoices.attachments import invoice_attachments, wait_for_attachments
+from tests.support.invoices.business import books, invoicing_platform, register_buyer, request_invoice
+from tests.support.platform import person
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 
 
-async def branded(house, colour):
+async def set_branding(platform, colour):
     """Set the organizer's colour and a logo in that colour, and return the logo's path."""
     image = io.BytesIO()
     Image.new("RGB", (40, 20), colour).save(image, "PNG")
     headers = {"content-type": "image/png"}
-    logo = (await house.organizer.post("/v1/images", content=image.getvalue(), headers=headers)).json()
-    saved = await house.organizer.put("/v1/branding", json={"logo": logo["id"], "colour": colour})
+    logo = (await platform.organizer.post("/v1/images", content=image.getvalue(), headers=headers)).json()
+    saved = await platform.organizer.put("/v1/branding", json={"logo": logo["id"], "colour": colour})
     assert saved.status_code == 200, saved.text
     return logo["url"][logo["url"].index("/images/") :]
 
@@ -29,32 +29,34 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
     The old logo is kept, despite the limit on logos, until the invoice's key is destroyed.
     """
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
-    async with a_business() as (house, event):
-        base, logo = house.service.base, await branded(house, "#aa0000")
-        registration_id = (await house.register(event, person() | {"invoice": {}})).json()["registration"][
+    async with invoicing_platform() as (platform, event):
+        base, logo = platform.service.base, await set_branding(platform, "#aa0000")
+        registration_id = (await platform.register(event, person() | {"invoice": {}})).json()["registration"][
             "id"
         ]
         path = f"/v1/registrations/{registration_id}/invoices/1/pdf"
-        first = (await house.organizer.get(path)).content
+        first = (await platform.organizer.get(path)).content
         assert b"/Subtype/Image" in first
         for colour in ("#006600", "#0000aa"):
-            await branded(house, colour)
-        assert (await house.organizer.get(path)).content == first
+            await set_branding(platform, colour)
+        assert (await platform.organizer.get(path)).content == first
 
-        await house.organizer.put("/v1/branding", json={})
-        await invoiced(house, (await registered(house, event, "Bo"))[1])
+        await platform.organizer.put("/v1/branding", json={})
+        await request_invoice(platform, (await register_buyer(platform, event, "Bo"))[1])
         registration, entry = (
             await base.ports.queries.registration(registration_id),
             await base.event_cache.find(event),
         )
-        with zipfile.ZipFile(io.BytesIO(await books(house, registration.invoices[0].date[:7]))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await books(platform, registration.invoices[0].date[:7]))) as archive:
             assert archive.read("PARTY-0001.pdf") == first
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
-        files = await files_of(house, Processes(1))
-        [mailed] = await found(files, "ntc_1", entry.event, registration, registration.invoices, "en")
+        files = await invoice_attachments(platform, Processes(1))
+        [mailed] = await wait_for_attachments(
+            files, "ntc_1", entry.event, registration, registration.invoices, "en"
+        )
         await files.close()
         assert mailed.content == first
 
-        await house.service.features.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
-        await branded(house, "#111111")
-        assert (await house.public.get(logo)).status_code == 404
+        await platform.service.features.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
+        await set_branding(platform, "#111111")
+        assert (await platform.public.get(logo)).status_code == 404

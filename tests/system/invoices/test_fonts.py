@@ -9,7 +9,7 @@ import typst
 from msgspec import structs
 
 from tests.support.engines import unavailable
-from tests.support.invoices.business import words
+from tests.support.invoices.business import text_of_pdf
 from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
 from veltrix.invoices.branding import shown_of
 from veltrix.invoices.content import InvoiceParty
@@ -18,7 +18,7 @@ from veltrix.invoices.pdf import draw_one, template
 from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
 
 
-def drawn(buyer, *, fonts=True):
+def render_invoice(buyer, *, fonts=True):
     """Return the PDF of an invoice for this buyer. `fonts=False` ignores the system's fonts."""
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
@@ -32,24 +32,24 @@ def test_a_name_in_any_script_can_be_read(script):
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
         unavailable("Asian scripts: fonts are missing (apt-get install fonts-noto-core fonts-wqy-microhei)")
-    assert NAMES[script] in words(drawn(NAMES[script]))
+    assert NAMES[script] in text_of_pdf(render_invoice(NAMES[script]))
 
 
 @pytest.mark.parametrize(
     "name", ["Ada 👨‍👩‍👧 🎉", "Bo \ue000 {x}", *NAMES.values(), "".join(map(chr, range(0x4E00, 0x4E60)))]
 )
 def test_invoice_renders_any_character_without_system_fonts(name):
-    pdf = drawn(name, fonts=False)
+    pdf = render_invoice(name, fonts=False)
     assert len(pypdfium2.PdfDocument(pdf)) >= 1
-    assert "Harbour" in words(pdf)
+    assert "Harbour" in text_of_pdf(pdf)
 
 
 def test_european_names_give_the_same_invoice_without_system_fonts():
     """Latin, Greek and Cyrillic letters come from the font that Veltrix ships."""
     name = "Łucja Nguyễn Ελένη Їжак"
-    pdf = drawn(name, fonts=False)
-    assert pdf == drawn(name)
-    assert name in words(pdf)
+    pdf = render_invoice(name, fonts=False)
+    assert pdf == render_invoice(name)
+    assert name in text_of_pdf(pdf)
     assert set(re.findall(rb"/FontName ?/\w+\+(\w+)", pdf)) == {b"NotoSans"}
 
 

@@ -19,15 +19,15 @@ from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.pdf import draw_one, template
 
-HERE = SUPPORT / "invoices" / "verapdf"
-EACH = 4
+VERAPDF_DIR = SUPPORT / "invoices" / "verapdf"
+INVOICES_PER_LANGUAGE = 4
 
 
 def broken_rules(files):
     """Return the rule violations that veraPDF reports for these files."""
     if not shutil.which("javac"):
         unavailable("veraPDF: that needs a JDK (apt-get install default-jdk-headless)")
-    java = ["java", "-cp", f"{jars_of(HERE)}/*", str(HERE / "CheckPdfA.java"), *map(str, files)]
+    java = ["java", "-cp", f"{jars_of(VERAPDF_DIR)}/*", str(VERAPDF_DIR / "CheckPdfA.java"), *map(str, files)]
     lines = subprocess.run(java, check=True, capture_output=True, text=True, timeout=600).stdout.splitlines()
     assert lines[-1] == str(len(files))
     return lines[:-1]
@@ -38,7 +38,7 @@ def broken_rules(files):
 def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
     random, compiler, files = Random(5), typst.Compiler(), []
     for language in STANDARD_LANGUAGES:
-        for _ in range(EACH):
+        for _ in range(INVOICES_PER_LANGUAGE):
             invoice, texts = any_invoice(random)
             name = f"{random.choice([*NAMES.values()])} 🎉"
             texts = structs.replace(texts, buyer=InvoiceParty(name, city="Wien", country="AT"))

@@ -10,7 +10,7 @@ import pytest
 import typst
 from msgspec import structs
 
-from tests.support.invoices.business import SELLER, words
+from tests.support.invoices.business import SELLER, text_of_pdf
 from tests.support.invoices.electronic import (
     EN_16931,
     GERMAN_SELLER,
@@ -30,7 +30,7 @@ STYLESHEET = "external/schematron/3.0.2/XRechnung-CII-validation.xslt"
 SPECIFICATION = b"#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"
 
 
-def any_xrechnung(random):
+def random_xrechnung(random):
     invoice, texts = any_invoice(random)
     seller = InvoiceParty(**{name: value for name, value in GERMAN_SELLER.items() if name != "note"})
     buyer = InvoiceParty(**PUBLIC_BODY, country="DE")
@@ -45,7 +45,7 @@ async def test_documents_obey_the_official_rules(tmp_path):
         stylesheet = archive.extract(STYLESHEET, tmp_path)
     random = Random(6)
     documents = await documents_of_all_kinds(GERMAN_SELLER, [PUBLIC_BODY], (19, 7))
-    documents += [electronic_of(*any_xrechnung(random)) for _ in range(10)]
+    documents += [electronic_of(*random_xrechnung(random)) for _ in range(10)]
     without_contact = await documents_of_all_kinds(SELLER, [PUBLIC_BODY], (19, 7))
     with rule_set(stylesheet) as xrechnung_rules, rule_set(EN_16931) as european_rules:
         for xml in documents:
@@ -65,10 +65,10 @@ async def test_documents_obey_the_official_rules(tmp_path):
 
 
 def test_pdf_embeds_the_xml_with_the_xrechnung_file_name_and_level():
-    invoice, texts = any_xrechnung(Random(7))
+    invoice, texts = random_xrechnung(Random(7))
     pdf = draw_one(typst.Compiler(), template(), shown_of(), sheet_of(replace(invoice, language="en"), texts))
     assert pypdfium2.PdfDocument(pdf).get_attachment(0).get_name() == "xrechnung.xml"
     assert b"<fx:DocumentFileName>xrechnung.xml<" in pdf
     assert b"<fx:ConformanceLevel>XRECHNUNG<" in pdf
-    assert "Leitweg-ID 991-12345-73" in words(pdf)
-    assert "Accounts, +49 40 1234567" in words(pdf)
+    assert "Leitweg-ID 991-12345-73" in text_of_pdf(pdf)
+    assert "Accounts, +49 40 1234567" in text_of_pdf(pdf)

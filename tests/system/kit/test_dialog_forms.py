@@ -28,7 +28,7 @@ TEMPLATES = {
     "question.html": """{% extends "dialog.html" %}{% set back = "/" %}{% block title %}Sure?{% endblock %}
         {% block main %}{{ kit.button("Back", back, data_back=true) }}{% endblock %}""",
 }
-CHOOSE = """{
+CHOOSE_FILE = """{
   const files = new DataTransfer();
   files.items.add(new File(["Ada;Grace"], "people.csv"));
   document.querySelector("[type=file]").files = files.files;
@@ -61,7 +61,7 @@ def application(bodies):
 
 
 @pytest.fixture
-async def opened(tmp_path):
+async def dialog_tab(tmp_path):
     """A tab with the open dialog, and the bodies that it posts."""
     bodies = []
     with browser(tmp_path) as tab:
@@ -71,10 +71,10 @@ async def opened(tmp_path):
             yield tab, bodies
 
 
-async def test_a_file_and_typed_text_survive_errors_and_questions(opened):
+async def test_a_file_and_typed_text_survive_errors_and_questions(dialog_tab):
     """The final redirect must also work when it leads to another host."""
-    tab, bodies = opened
-    await tab.run(CHOOSE)
+    tab, bodies = dialog_tab
+    await tab.run(CHOOSE_FILE)
     await tab.open_dialog("Fail")
     await tab.fill({"Note": "typed"})
     await tab.open_dialog("Ask")
@@ -84,8 +84,8 @@ async def test_a_file_and_typed_text_survive_errors_and_questions(opened):
     assert await tab.run("location.hostname + location.hash") == "localhost#end"
 
 
-async def test_preview_updates_while_the_field_keeps_its_typed_text(opened):
-    tab, bodies = opened
+async def test_preview_updates_while_the_field_keeps_its_typed_text(dialog_tab):
+    tab, bodies = dialog_tab
     await tab.run("document.querySelector('[name=note]').focus()")
     await tab.type("typed")
     await tab.until("document.querySelector('#echo').textContent === 'Previewed'")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 
 DIALOG = "document.querySelector('dialog[open]')?.innerText ?? ''"
 FOCUSED = (
@@ -20,8 +20,8 @@ GRACE = {"Name": "Grace Hopper", "E-mail address": "grace@example.org"}
 async def team(tmp_path):
     """A tab in which an owner has opened the team's page, and the site's address."""
     with browser(tmp_path) as tab:
-        async with a_site() as (_, url, link):
-            await tab.look(width=1280, dark=False, language="en")
+        async with served_console() as (_, url, link):
+            await tab.emulate(width=1280, dark=False, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/team")
@@ -32,9 +32,9 @@ async def team(tmp_path):
 async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, width, dark):
     """The focus goes to the error and returns to the opener, and a redirect ends in a toast."""
     tab, _ = team
-    await tab.look(width=width, dark=dark, language="en")
+    await tab.emulate(width=width, dark=dark, language="en")
     await tab.open_dialog("Invite member")
-    await look(tab)
+    await check_page(tab)
     await tab.press("Escape")
     await tab.until("!document.querySelector('dialog')")
     assert await tab.run(FOCUSED) == "Invite member"
@@ -57,7 +57,7 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, 
     await tab.press("Enter")
     await tab.press("ArrowDown")
     assert await tab.run(FOCUSED) == "Change"
-    await look(tab)
+    await check_page(tab)
     await tab.open_dialog("Remove from team")
     assert "Remove Grace Hopper from the team?" in await tab.run(DIALOG)
     await tab.click("Go back")
@@ -68,7 +68,7 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, 
     await tab.follow("Save")
     assert await tab.run("document.querySelector('.toast').innerText") == "Saved."
     assert await tab.run("location.pathname + location.search") == "/console/team"
-    await look(tab)
+    await check_page(tab)
 
 
 async def test_dialog_keeps_typed_values_when_offline_or_signed_out(team):
@@ -93,7 +93,7 @@ async def test_dialog_keeps_typed_values_when_offline_or_signed_out(team):
 async def test_without_scripts_a_dialog_is_a_page(team):
     tab, url = team
     await tab.open(f"{url}/console/team/new")
-    await look(tab)
+    await check_page(tab)
     await tab.allow_scripts(False)
     await tab.open(f"{url}/console/team")
     await tab.follow("Invite member")
@@ -120,7 +120,7 @@ async def test_menus_open_and_close_without_popovers(team):
     tab, url = team
     visible_menus = "[...document.querySelectorAll('.menu')].filter((menu) => menu.checkVisibility()).length"
     await tab.run_on_new_pages(WITHOUT_POPOVERS)
-    await tab.look(width=320, dark=False, language="en")
+    await tab.emulate(width=320, dark=False, language="en")
     await tab.open(f"{url}/console/team")
     assert await tab.run(visible_menus) == 0
     for closer in (".menu.open [popovertargetaction=hide]", "h1"):

@@ -10,19 +10,19 @@ from email import message_from_bytes
 
 import pytest
 
-from tests.support.notification.mail_faults import in_time, mailing
+from tests.support.notification.mail_faults import mailing, run_retries
 from tests.support.notification.mail_server import MailServer
-from tests.support.notification.stage import Stage, event_spec
+from tests.support.notification.stage import NotificationHarness, event_spec
 from veltrix.domain.events.event import PoolSpec
 from veltrix.ports.notification.notices import NoticeStatus
 
 
-def arrived(server: MailServer) -> Counter[str]:
+def arrival_counts(server: MailServer) -> Counter[str]:
     """Return how often each Message-ID arrived."""
     return Counter(str(message_from_bytes(mail[2])["Message-ID"]) for mail in server.accepted)
 
 
-async def ends(stage: Stage) -> list[NoticeStatus]:
+async def notice_statuses(stage: NotificationHarness) -> list[NoticeStatus]:
     """Return the status of every notice of the ledger's registrations."""
     ids = {fact.fact.registration.id: None for fact in stage.facts if fact.fact.registration is not None}
     return [
@@ -51,11 +51,11 @@ async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, re
             await stage.register(event, name)
         await stage.publish()
         await parts.run()
-        assert set(await ends(stage)) == {NoticeStatus.PENDING}
+        assert set(await notice_statuses(stage)) == {NoticeStatus.PENDING}
         server.answers.clear()
-        await in_time(stage, parts)
-        assert await ends(stage) == [NoticeStatus.ACCEPTED] * 3
-        assert list(arrived(server).values()) == [1, 1, 1]
+        await run_retries(stage, parts)
+        assert await notice_statuses(stage) == [NoticeStatus.ACCEPTED] * 3
+        assert list(arrival_counts(server).values()) == [1, 1, 1]
 
 
 @pytest.mark.parametrize(("fault", "times"), [("drop", 2), ("hang", 1)])
@@ -69,12 +69,12 @@ async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(
         await stage.publish()
         setattr(server, fault, "DATA")
         await parts.run()
-        assert await ends(stage) == [NoticeStatus.UNKNOWN] * 2
+        assert await notice_statuses(stage) == [NoticeStatus.UNKNOWN] * 2
         setattr(server, fault, "")
         server.release.set()
-        await in_time(stage, parts)
-        assert await ends(stage) == [NoticeStatus.ACCEPTED] * 2
-        assert list(arrived(server).values()) == [times, times]
+        await run_retries(stage, parts)
+        assert await notice_statuses(stage) == [NoticeStatus.ACCEPTED] * 2
+        assert list(arrival_counts(server).values()) == [times, times]
         assert len({mail[2] for mail in server.accepted}) == 2
 
 
@@ -82,7 +82,7 @@ async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
     server = MailServer()
     faults = ["", "", "", "drop", "", "", "421 4.3.2 bye", "", "451 4.7.1 slow", ""]
     turns = iter(range(10_000))
-    real_reply = server._say
+    real_reply = server._reply_to
 
     async def failing(step, smtp):
         fault = faults[next(turns) % len(faults)] if step == "DATA" and len(server.accepted) < 40 else ""
@@ -91,17 +91,17 @@ async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
             return fault
         return await real_reply(step, smtp)
 
-    server._say = failing  # type: ignore[method-assign]  # injects the faults
+    server._reply_to = failing  # type: ignore[method-assign]  # injects the faults
     async with mailing(server, stores, connections=3) as (stage, parts, _):
-        event = await stage.event(with_room(60))
+        event = await stage.event(event_with_capacity(60))
         for number in range(60):
             await stage.register(event, f"P{number}")
         await stage.publish()
         await parts.run()
-        await in_time(stage, parts)
-        assert Counter(await ends(stage)) == {NoticeStatus.ACCEPTED: 60}
-        assert len(arrived(server)) == 60
+        await run_retries(stage, parts)
+        assert Counter(await notice_statuses(stage)) == {NoticeStatus.ACCEPTED: 60}
+        assert len(arrival_counts(server)) == 60
 
 
-def with_room(seats: int):
+def event_with_capacity(seats: int):
     return replace(event_spec(), pools=(PoolSpec("main", seats),))

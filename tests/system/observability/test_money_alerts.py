@@ -10,12 +10,12 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.e2e.running import Platform
-from tests.support.observability.asking import Prometheus, prometheus, until
+from tests.support.e2e.running import ServerProcess
+from tests.support.observability.prometheus_server import Prometheus, prometheus, until
 from tests.support.observability.troubles import (
     BUYERS,
-    TroubledShop,
-    TroubledStripe,
+    FaultInjectingShop,
+    FaultyStripe,
     plant_stalled_jobs,
     seconds_until_alerts,
 )
@@ -34,15 +34,17 @@ async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
     tmp_path: Path, engine_tools: Tools
 ):
     """Refunds fail, webhooks are refused, the provider is down and jobs stall, with two HTTP processes."""
-    platform = Platform(tmp_path / "data")
-    with closing(TroubledStripe(prompt=True)) as stripe:
+    platform = ServerProcess(tmp_path / "data")
+    with closing(FaultyStripe(prompt=True)) as stripe:
         platform.settings = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url, "VELTRIX_HTTP_PROCESSES": "2"}
         await platform.start()
         try:
             target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
             key, config = await platform.key(), configured(None, data=str(platform.directory)).config
             with prometheus(engine_tools, tmp_path, [target], SCRAPE_S) as monitoring:
-                await asyncio.to_thread(sell_then_provoke, platform.url, key, stripe, monitoring, config)
+                await asyncio.to_thread(
+                    sell_then_inject_faults, platform.url, key, stripe, monitoring, config
+                )
             _, top = await platform.run("top", "--once", "--json", platform.url)
             code, doctor = await platform.run("doctor", "--no-canary", "--url", platform.url)
         finally:
@@ -66,25 +68,25 @@ async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
         assert expected in doctor
 
 
-def sell_then_provoke(
-    url: str, key: str, stripe: TroubledStripe, monitoring: Prometheus, config: Config
+def sell_then_inject_faults(
+    url: str, key: str, stripe: FaultyStripe, monitoring: Prometheus, config: Config
 ) -> None:
-    until(lambda: monitoring.ask("veltrix_refunds_failed_total"), lambda: "the first scrape")
-    with closing(TroubledShop(url, key, stripe)) as shop:
+    until(lambda: monitoring.query("veltrix_refunds_failed_total"), lambda: "the first scrape")
+    with closing(FaultInjectingShop(url, key, stripe)) as shop:
         shop.sell_normally()
         for scraped in (
             f'veltrix_provider_webhooks_total{{outcome="junk"}} == {2 * BUYERS}',
             'veltrix_journal_checks_total{outcome="balanced"} > 0',
         ):
-            until(lambda scraped=scraped: monitoring.ask(scraped), lambda scraped=scraped: scraped)
-        assert [alert.name for alert in MONEY.rules if monitoring.ask(alert.expr)] == []
-        assert monitoring.ask('ALERTS{alertstate="firing"}') == []
+            until(lambda scraped=scraped: monitoring.query(scraped), lambda scraped=scraped: scraped)
+        assert [alert.name for alert in MONEY.rules if monitoring.query(alert.expr)] == []
+        assert monitoring.query('ALERTS{alertstate="firing"}') == []
         fired_s = seconds_until_alerts(monitoring, shop.provoke_all(lambda: plant_stalled_jobs(config)))
         print(fired_s)  # noqa: T201 - the times in docs/operators/monitoring.md, with pytest -s
-    assert monitoring.ask(f"sum(veltrix_refunds_unresolved) == {BUYERS}")
-    assert monitoring.ask(f"veltrix_refunds_failed_total == {BUYERS}")
-    assert monitoring.ask(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')
+    assert monitoring.query(f"sum(veltrix_refunds_unresolved) == {BUYERS}")
+    assert monitoring.query(f"veltrix_refunds_failed_total == {BUYERS}")
+    assert monitoring.query(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')
     assert monitoring.alert("VeltrixJournalUnbalanced") == "inactive"
     assert [
-        problem for problem in monitoring.all_unanswered(6 * SCRAPE_S) if problem.startswith("veltrix-money")
+        problem for problem in monitoring.query_problems(6 * SCRAPE_S) if problem.startswith("veltrix-money")
     ] == []

@@ -16,20 +16,20 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.support.e2e.running import Platform, key_of, person
-from tests.support.observability.asking import Prometheus, prometheus, until
+from tests.support.e2e.running import ServerProcess, key_of, person
+from tests.support.observability.prometheus_server import Prometheus, prometheus, until
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability import catalogue
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.prometheus import Target
 
-RATE_S = 10
-SHOWN = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
+RATE_WINDOW_S = 10
+METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
 # The first appears only once a notice has to wait, and an embedded platform has no lease.
-UNSEEN = {"veltrix_notices_waiting", "veltrix_lease_margin_seconds"}
+ABSENT_METRICS = {"veltrix_notices_waiting", "veltrix_lease_margin_seconds"}
 
 
-async def people(platform: Platform, event: str, numbers: Iterator[int]) -> None:
+async def register_in_loop(platform: ServerProcess, event: str, numbers: Iterator[int]) -> None:
     """Register people until the task is cancelled or a request fails."""
     with suppress(httpx.HTTPError):
         async with platform.public() as client:
@@ -43,34 +43,37 @@ async def people(platform: Platform, event: str, numbers: Iterator[int]) -> None
 async def test_all_queries_return_data_under_load_and_a_stop_raises_an_alert(
     tmp_path: Path, engine_tools: Tools
 ):
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     await platform.start()
     target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
     try:
         with prometheus(engine_tools, tmp_path, [target]) as monitoring:
             event = await platform.open_event(await platform.key())
             numbers = count()
-            load = [asyncio.create_task(people(platform, event, numbers)) for _ in range(4)]
-            await asyncio.to_thread(under_load, monitoring)
+            load = [asyncio.create_task(register_in_loop(platform, event, numbers)) for _ in range(4)]
+            await asyncio.to_thread(assert_healthy_under_load, monitoring)
             await platform.stop()
             for task in load:
                 task.cancel()
             await asyncio.gather(*load, return_exceptions=True)
-            await asyncio.to_thread(gone, monitoring)
+            await asyncio.to_thread(assert_reported_down, monitoring)
     finally:
         if platform.process is not None and platform.process.returncode is None:
             await platform.stop()
 
 
-def under_load(monitoring: Prometheus) -> None:
+def assert_healthy_under_load(monitoring: Prometheus) -> None:
     """Wait until all queries return data (rates need two scrapes), and assert that no alert fires."""
-    until(lambda: not monitoring.all_unanswered(RATE_S), lambda: "\n".join(monitoring.all_unanswered(RATE_S)))
-    assert monitoring.ill_rules() == {}
-    assert set(monitoring.unknown(SHOWN)) <= UNSEEN
+    until(
+        lambda: not monitoring.query_problems(RATE_WINDOW_S),
+        lambda: "\n".join(monitoring.query_problems(RATE_WINDOW_S)),
+    )
+    assert monitoring.failing_rules() == {}
+    assert set(monitoring.missing_metrics(METRIC_GROUPS)) <= ABSENT_METRICS
     assert [name for name, rule in monitoring.rules().items() if rule.get("state") == "firing"] == []
 
 
-def gone(monitoring: Prometheus) -> None:
+def assert_reported_down(monitoring: Prometheus) -> None:
     until(
         lambda: monitoring.alert("VeltrixServiceGone") == "pending",
         lambda: str(monitoring.targets()),
@@ -80,11 +83,11 @@ def gone(monitoring: Prometheus) -> None:
 
 
 async def test_a_scrape_during_shutdown_is_whole_or_refused(tmp_path: Path):
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     await platform.start()
     event = await platform.open_event(await platform.key())
     numbers = count()
-    load = [asyncio.create_task(people(platform, event, numbers)) for _ in range(4)]
+    load = [asyncio.create_task(register_in_loop(platform, event, numbers)) for _ in range(4)]
     answered, ended = threading.Event(), threading.Event()
     pages: list[bytes] = []
     refused: list[str] = []
@@ -126,7 +129,7 @@ def scrape(
 
 
 @contextmanager
-def page_of(metrics: Metrics) -> Iterator[str]:
+def serve_metrics(metrics: Metrics) -> Iterator[str]:
     """Serve these metrics over HTTP, and yield "host:port"."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -157,11 +160,13 @@ def test_label_value_with_newlines_and_quotes_is_escaped(tmp_path: Path, engine_
     metrics = Metrics()
     metrics.turned_away(hostile)
     with (
-        page_of(metrics) as address,
+        serve_metrics(metrics) as address,
         prometheus(engine_tools, tmp_path, [Target("registration", "registration-1", address)]) as monitoring,
     ):
-        until(lambda: monitoring.ask("veltrix_http_turned_away_total > 0"), lambda: str(monitoring.targets()))
-        (series,) = monitoring.ask("veltrix_http_turned_away_total > 0")
+        until(
+            lambda: monitoring.query("veltrix_http_turned_away_total > 0"), lambda: str(monitoring.targets())
+        )
+        (series,) = monitoring.query("veltrix_http_turned_away_total > 0")
         assert series["metric"]["reason"] == hostile
-        assert monitoring.ask("veltrix_forged_total") == []
+        assert monitoring.query("veltrix_forged_total") == []
         assert monitoring.targets() == {"registration-1": "up"}

@@ -10,13 +10,13 @@ from io import BytesIO
 import pytest
 from PIL import Image
 
-from tests.support.house import a_house
 from tests.support.organizers.images import image
+from tests.support.platform import running_platform
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 
 
-def bomb(side: int) -> bytes:
+def decompression_bomb(side: int) -> bytes:
     """Return a small, valid PNG file that is `side` pixels wide and high."""
 
     def chunk(kind: bytes, content: bytes) -> bytes:
@@ -31,16 +31,16 @@ def bomb(side: int) -> bytes:
 
 
 async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls():
-    async with a_house(isolation=Processes(1)) as house:
+    async with running_platform(isolation=Processes(1)) as platform:
         urls = set()
         for image_format, mode in (("PNG", "RGBA"), ("JPEG", "RGB"), ("WEBP", "RGB")):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 "/v1/images", content=image(image_format, mode=mode), headers={"content-type": "image/png"}
             )
             assert response.status_code == 201, response.text
             uploaded = response.json()
             assert (uploaded["width"], uploaded["height"]) == (limits.LOGO_MAX_WIDTH, 160)
-            download = await house.public.get(uploaded["url"])
+            download = await platform.public.get(uploaded["url"])
             assert download.headers["content-type"] == "image/png"
             assert "immutable" in download.headers["cache-control"]
             assert b"Ada" not in download.content
@@ -50,16 +50,16 @@ async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls(
 
 
 async def test_oversized_vector_and_truncated_images_are_refused():
-    huge = bomb(40_000)
+    huge = decompression_bomb(40_000)
     assert len(huge) < 250_000
-    async with a_house(isolation=Processes(1)) as house:
+    async with running_platform(isolation=Processes(1)) as platform:
         for content, fault in (
             (huge, "has more than 210 megapixels"),
             (b"<svg xmlns='http://www.w3.org/2000/svg'/>", "is a drawing or a document, such as SVG or PDF"),
             (b"%PDF-1.7", "is a drawing or a document, such as SVG or PDF"),
             (image("PNG")[:200], "is not an image that can be read"),
         ):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 "/v1/images", content=content, headers={"content-type": "image/png"}
             )
             assert response.status_code == 422, response.text
@@ -69,13 +69,13 @@ async def test_oversized_vector_and_truncated_images_are_refused():
 async def test_50_megapixel_photo_is_accepted_and_225_megapixels_are_refused_with_advice():
     photo = BytesIO()
     Image.new("L", (8160, 6144), 90).save(photo, "JPEG")
-    async with a_house(isolation=Processes(1)) as house:
+    async with running_platform(isolation=Processes(1)) as platform:
         path, headers = "/v1/images?use=picture", {"content-type": "application/octet-stream"}
-        accepted = await house.organizer.post(
+        accepted = await platform.organizer.post(
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
         )
         assert (accepted.status_code, accepted.json()["width"]) == (201, limits.PICTURE_MAX_PIXELS)
-        refused = await house.organizer.post(path, content=bomb(15_000), headers=headers)
+        refused = await platform.organizer.post(path, content=decompression_bomb(15_000), headers=headers)
         assert re.search("1,?200 pixels are wide enough", refused.text)
 
 
@@ -93,9 +93,9 @@ async def test_the_largest_images_fit_into_the_limits(image_format, size, option
     """The images have 200 and 64 megapixels, and are processed with the real memory and time limits."""
     photo = BytesIO()
     Image.new("RGB", size, "teal").save(photo, image_format, **options)
-    async with a_house(isolation=Processes(1)) as house:
+    async with running_platform(isolation=Processes(1)) as platform:
         headers = {"content-type": f"image/{image_format.lower()}"}
-        response = await house.organizer.post(
+        response = await platform.organizer.post(
             "/v1/images?use=picture", content=photo.getvalue(), headers=headers
         )
         assert response.status_code == 201, response.text

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from tests.support.browser import browser
-from tests.support.house import a_house
-from tests.support.organizers.websites import a_website
+from tests.support.organizers.websites import serve_website
+from tests.support.platform import running_platform
 from tests.support.serving import served
 
-FRAME = """new Promise((resolve) => {
+WAIT_FOR_FRAME_HEIGHT = """new Promise((resolve) => {
   const look = () => {
     const height = document.querySelector("iframe")?.style.height ?? "";
     if (height.endsWith("px")) resolve(parseInt(height));
@@ -18,7 +18,7 @@ FRAME = """new Promise((resolve) => {
 """JavaScript that returns the iframe's height once the embedded page has reported it."""
 
 
-LINK = """new Promise((resolve) => {
+WAIT_FOR_ORDER_LINK = """new Promise((resolve) => {
   const look = () => {
     const link = document.querySelector("#arrived:not([hidden]) a");
     if (link) resolve(link.href);
@@ -31,15 +31,15 @@ LINK = """new Promise((resolve) => {
 
 async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
     """The frame is as tall as the form. On another website the browser shows nothing."""
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(waitlist=None)
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(waitlist=None)
         line = f'<script src="{url}/embed.js" data-event="{event}" async></script>'
-        async with a_website(line) as listed, a_website(line) as other:
-            await house.organizer.put("/v1/website", json={"sites": [listed]})
+        async with serve_website(line) as listed, serve_website(line) as other:
+            await platform.organizer.put("/v1/website", json={"sites": [listed]})
             with browser(tmp_path) as tab:
-                await tab.look(width=390, dark=False)
+                await tab.emulate(width=390, dark=False)
                 await tab.open(listed)
-                height = await tab.run(FRAME)
+                height = await tab.run(WAIT_FOR_FRAME_HEIGHT)
                 assert height > 400
                 assert await tab.run("document.documentElement.scrollWidth <= innerWidth")
                 assert tab.errors == []
@@ -50,11 +50,13 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
 
 
 async def test_embedded_form_opens_the_order_in_a_new_tab_and_shows_a_link(tmp_path):
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event()
-        await house.organizer.put("/v1/branding", json={"colour": "#ffee00", "imprint": "https://a.example"})
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event()
+        await platform.organizer.put(
+            "/v1/branding", json={"colour": "#ffee00", "imprint": "https://a.example"}
+        )
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=True, language="en")
+            await tab.emulate(width=390, dark=True, language="en")
             await tab.open(f"{url}/embed/{event}/seats?lang=en")
             assert await tab.violations() == []
             await tab.open(f"{url}/embed/{event}?lang=en")
@@ -64,9 +66,9 @@ async def test_embedded_form_opens_the_order_in_a_new_tab_and_shows_a_link(tmp_p
             assert await tab.violations() == []
             await tab.fill({"Name": "Ada", "E-mail": "a@example.org"})
             await tab.click("Buy now")
-            link = await tab.run(LINK)
+            link = await tab.run(WAIT_FOR_ORDER_LINK)
             assert link.startswith(f"{url}/r/r1")
             assert await tab.violations() == []
             assert tab.errors == []
-            targets = tab._ask("Target.getTargets", {}, None)["targetInfos"]
+            targets = tab._call("Target.getTargets", {}, None)["targetInfos"]
             assert "page" in {target["type"] for target in targets if target["url"].startswith(f"{url}/r/")}

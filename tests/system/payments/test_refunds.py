@@ -1,19 +1,19 @@
 """Browser tests of how the order page shows refunds for returned tickets."""
 
 from tests.support.browser import browser
-from tests.support.payments.refunds import STEPS, give_back, paid
+from tests.support.payments.refunds import STEPS, buy_online, cancel_as_attendee
 from tests.support.payments.shop import (
-    a_shop,
+    online_shop,
 )
 from tests.support.serving import served
 
 
 async def test_amounts_do_not_wrap_on_a_narrow_phone(tmp_path):
-    async with a_shop(**STEPS) as (house, provider, event), served(house) as url:
-        _, link, _ = await paid(house, provider, event, "Ada", 2)
-        await give_back(house, link, seat=2)
+    async with online_shop(**STEPS) as (platform, provider, event), served(platform) as url:
+        _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
+        await cancel_as_attendee(platform, link, seat=2)
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?all=1")
             count_lines = """[...document.querySelectorAll("main p")].flatMap(({ firstChild: text }) =>
               [...(text?.data ?? "").matchAll(/€[\\d.]*\\d/g)].map((amount) => {
@@ -31,10 +31,10 @@ async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path)
     dialog_text = "document.querySelector('dialog').innerText"
     is_above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
       .map((outcome) => outcome.offsetTop < document.querySelector("dialog .choice").offsetTop)"""
-    async with a_shop(**STEPS) as (house, provider, event), served(house) as url:
-        _, link, _ = await paid(house, provider, event, "Ada", 2)
+    async with online_shop(**STEPS) as (platform, provider, event), served(platform) as url:
+        _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=True, language="en")
+            await tab.emulate(width=320, dark=True, language="en")
             await tab.open(f"{url}/r/{link}")
             await tab.click("Manage")
             await tab.open_dialog("Give back tickets")

@@ -5,13 +5,13 @@ import zipfile
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from veltrix.adapters.isolation import Processes
 from veltrix.payments.bank import statement_import
 from veltrix.ports.isolation import Limits, TaskFailed
 
 
-class Strict(Processes):
+class StrictProcesses(Processes):
     """A task runner that fails the test if a task reaches a resource limit."""
 
     async def run(self, task, content, limits):
@@ -33,8 +33,8 @@ async def test_a_large_archive_is_refused_before_it_is_parsed(monkeypatch, files
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as writer:
         for number in range(files):
             writer.writestr(f"{number}.csv", statement)
-    async with a_house(isolation=Strict(1)) as house:
-        response = await house.organizer.post(
+    async with running_platform(isolation=StrictProcesses(1)) as platform:
+        response = await platform.organizer.post(
             "/v1/bank-statements", content=archive.getvalue(), headers={"content-type": "application/zip"}
         )
     assert (response.status_code, advice in response.text) == (422, True), response.text

@@ -7,7 +7,7 @@ import io
 import zxingcpp
 from PIL import Image
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.adapters.isolation import Processes
 
@@ -23,13 +23,13 @@ NAMES = (
 
 async def test_badges_have_names_and_codes_where_the_labels_are():
     """Skipped labels stay blank, every code can be scanned, and names are never interpreted as markup."""
-    async with a_house(isolation=Processes(1)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform(isolation=Processes(1)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(NAMES):
             contact = {"name": name, "email": f"{number}@example.org"}
-            created = await house.register(event, person() | {"contact": contact})
+            created = await platform.register(event, person() | {"contact": contact})
             assert created.status_code == 201, created.text
-        response = await house.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
+        response = await platform.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
         first, second = pages_of(response)
         text = text_of(first)
         assert "#strong[x] *b* $a$" in text
@@ -41,7 +41,7 @@ async def test_badges_have_names_and_codes_where_the_labels_are():
             for page in (first, second)
             for barcode in zxingcpp.read_barcodes(page.render(scale=3).to_pil())
         ]
-        export = (await house.organizer.get(f"/v1/events/{event}/export?by=seat&format=csv")).text
+        export = (await platform.organizer.get(f"/v1/events/{event}/export?by=seat&format=csv")).text
         assert len(set(codes)) == len(NAMES)
         assert all(code in export for code in codes)
         first_row = first.get_textpage().get_text_bounded(left=0, right=612, bottom=792 - 42 - 168, top=792)
@@ -49,33 +49,33 @@ async def test_badges_have_names_and_codes_where_the_labels_are():
 
 
 async def test_preview_has_one_badge_per_person_despite_several_tickets():
-    async with a_house(isolation=Processes(1)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform(isolation=Processes(1)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         body = {"kind": "badges", "design": {"badges": {"codes": True}}}
         for name, badges in (("Ada", 1), ("Bo", 2)):
-            assert (await house.register(event, person(name, seats=2))).status_code == 201
-            preview = await house.organizer.post(f"/v1/events/{event}/print-preview", json=body)
+            assert (await platform.register(event, person(name, seats=2))).status_code == 201
+            preview = await platform.organizer.post(f"/v1/events/{event}/print-preview", json=body)
             assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(preview.content)))) == badges
 
 
 async def test_badges_leave_out_emoji():
     """Without a font they would be boxes. A name may consist of nothing else."""
-    async with a_house(isolation=Processes(1)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform(isolation=Processes(1)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(("Ana 🌈Ruiz ⭐", "🚀")):
-            await house.register(
+            await platform.register(
                 event, person() | {"contact": {"name": name, "email": f"{number}@example.org"}}
             )
-        text = text_of(pages_of(await house.organizer.get(f"/v1/events/{event}/badges?labels=5395"))[0])
+        text = text_of(pages_of(await platform.organizer.get(f"/v1/events/{event}/badges?labels=5395"))[0])
         assert "Ana Ruiz" in " ".join(text.split())
         assert not set(text) & set("🌈⭐🚀\0\ufffe")
 
 
 async def test_a_warm_worker_prints_nothing_of_the_previous_document():
     """Both tickets use the same template in the same process."""
-    async with a_house(isolation=Processes(1)) as house:
-        event, names = await house.open_event(), ["Ada", "Grace"]
+    async with running_platform(isolation=Processes(1)) as platform:
+        event, names = await platform.open_event(), ["Ada", "Grace"]
         for name in names:
-            link = (await house.register(event, person(name))).json()["link"]
-            text = text_of(pages_of(await house.public.get(f"/r/{link}/tickets.pdf"))[0])
+            link = (await platform.register(event, person(name))).json()["link"]
+            text = text_of(pages_of(await platform.public.get(f"/r/{link}/tickets.pdf"))[0])
             assert [other for other in names if other in text] == [name]

@@ -19,10 +19,10 @@ from tests.support.engines import PostgresServer
 from tests.support.filling.incident import QUEUED_MAILS
 from tests.support.filling.money import MERCHANT
 from tests.support.filling.outside import SETTINGS, beacon_settings
-from tests.support.filling.platform import Platform, Question
+from tests.support.filling.platform import Question, RemotePlatform
 from tests.support.filling.provider import restored_provider
 from tests.support.filling.served import (
-    EVERYTHING,
+    FULL_SCOPES,
     Connect,
     MovedClock,
     config_of,
@@ -31,19 +31,19 @@ from tests.support.filling.served import (
     run_in_cluster,
     served,
 )
-from tests.support.house import EVENT, person, strong_key
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
+from tests.support.platform import EVENT, person, strong_key
 from tests.support.released.stored import (
     DATABASES,
     INCIDENTS,
     ORGANIZER,
     RELEASES,
-    Asked,
     Corrected,
     Difference,
     Release,
-    answers_to,
+    RequestKey,
+    fetch_responses,
     unexplained,
 )
 from tests.support.released.write import PARTITIONS, write_embedded
@@ -59,7 +59,7 @@ from veltrix.ops.stores import audit
 
 pytestmark = pytest.mark.timeout(900)  # a release has about 2,000 recorded responses
 Headers = dict[str, str]
-OUTSIDE = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
+EXTERNAL_SETTINGS = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
 
 
 @pytest.fixture(params=RELEASES, ids=lambda release: release.folder.name)
@@ -72,17 +72,17 @@ def release(request: pytest.FixtureRequest) -> Release:
 def embedded_settings(release: Release) -> Iterator[str]:
     """Settings for a fake drand beacon and a fake payment provider, in the embedded recording's state."""
     with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
-        yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
+        yield EXTERNAL_SETTINGS + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
 
 
 @pytest.fixture
 def cluster_settings(release: Release) -> Iterator[str]:
     """Settings for a fake drand beacon and a fake payment provider, in the cluster recording's state."""
     with restored_provider(release.provider_state("cluster")) as provider, drand_double() as beacon:
-        yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("cluster"))
+        yield EXTERNAL_SETTINGS + provider.settings + beacon_settings(beacon, release.beacon_key("cluster"))
 
 
-async def sound(config: Config) -> int:
+async def run_audit(config: Config) -> int:
     """Assert that the audit passes, and return the number of replayed commands."""
     report = await audit(config, lambda *_: None)
     assert report.passed, report.to_json()
@@ -90,7 +90,7 @@ async def sound(config: Config) -> int:
     return int(report.to_json()["commands"])
 
 
-async def goes_on(organizer: httpx.AsyncClient) -> None:
+async def assert_can_register(organizer: httpx.AsyncClient) -> None:
     """Create and open a new event, and register for it."""
     created = await organizer.post("/v1/events", json=EVENT | {"slug": "made-today"})
     assert created.status_code == 201, created.text
@@ -105,13 +105,15 @@ def bearer(key: str) -> Headers:
     return {"authorization": f"Bearer {key}"}
 
 
-async def same_answers(release: Release, deployment: str, connect: Connect, organizer: Headers) -> None:
+async def assert_same_responses(
+    release: Release, deployment: str, connect: Connect, organizer: Headers
+) -> None:
     """Repeat the recorded requests, and allow only the differences listed in CORRECTED."""
     before = release.answers(deployment)
     users = {ORGANIZER: organizer} | release.users(deployment)
     pages = {request: response for request, response in before.items() if not request.path.startswith("/v1/")}
     questions = [Question(*request, pages.get(request, [])) for request in before]
-    differences = unexplained(before, await answers_to(connect, users, questions))
+    differences = unexplained(before, await fetch_responses(connect, users, questions))
     assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
 
 
@@ -122,15 +124,15 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
         clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
         release.unpack_embedded(config.data.directory)
-        commands = await sound(config)
+        commands = await run_audit(config)
         organizer = release.users("embedded").get(ORGANIZER)
-        organizer = organizer or bearer(await new_key(config, ORGANIZER, EVERYTHING))
+        organizer = organizer or bearer(await new_key(config, ORGANIZER, FULL_SCOPES))
         async with served(config, decides=False) as connect:
-            await same_answers(release, "embedded", connect, organizer)
+            await assert_same_responses(release, "embedded", connect, organizer)
         clock.set(clock.now_ms())
         async with served(config) as connect:
-            await goes_on(connect(**organizer))
-        assert await sound(config) > commands
+            await assert_can_register(connect(**organizer))
+        assert await run_audit(config) > commands
 
 
 @pytest.mark.slow
@@ -140,12 +142,13 @@ async def test_the_test_money_that_a_release_booked_is_reversed(tmp_path: Path):
     with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
         provider.mode = "test"
         config = config_of(
-            tmp_path, OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
+            tmp_path,
+            EXTERNAL_SETTINGS + provider.settings + beacon_settings(beacon, release.beacon_key("embedded")),
         )
         release.unpack_embedded(config.data.directory)
         async with moved_clock() as clock:
             clock.stop(release.time_ms("embedded"))
-            key = bearer(await new_key(config, MERCHANT, EVERYTHING))
+            key = bearer(await new_key(config, MERCHANT, FULL_SCOPES))
 
             async def online_minor(connect: Connect) -> int:
                 page = (await connect(**key).get("/v1/journal/payments?limit=200")).json()
@@ -158,7 +161,7 @@ async def test_the_test_money_that_a_release_booked_is_reversed(tmp_path: Path):
             async with served(config) as connect, asyncio.timeout(120):
                 while await online_minor(connect):  # noqa: ASYNC110 - requests have no event to wait for
                     await asyncio.sleep(2)
-            await sound(config)
+            await run_audit(config)
 
 
 async def restore(cluster: Cluster, release: Release) -> None:
@@ -210,15 +213,15 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
     async with moved_clock() as clock:
         clock.stop(release.time_ms("cluster"))
         config = cluster.config
-        commands = await sound(config)
+        commands = await run_audit(config)
         organizer = release.users("cluster").get(ORGANIZER)
-        organizer = organizer or bearer(await cluster.key(ORGANIZER, *EVERYTHING))
+        organizer = organizer or bearer(await cluster.key(ORGANIZER, *FULL_SCOPES))
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:
-            await same_answers(release, "cluster", connect, organizer)
+            await assert_same_responses(release, "cluster", connect, organizer)
             clock.set(clock.now_ms())
             async with run_in_cluster(config, Kind.PROCESSING):
-                await goes_on(connect(**organizer))
-        assert await sound(config) > commands
+                await assert_can_register(connect(**organizer))
+        assert await run_audit(config) > commands
 
 
 @pytest.fixture(params=INCIDENTS, ids=lambda incident: incident.folder.parent.name)
@@ -231,7 +234,7 @@ async def incident(
             yield request.param, incident_settings(tmp_path, provider, mail_server), mail_server
 
 
-async def queued_mails_arrive(mail_server: MailServer, clock: MovedClock) -> None:
+async def wait_for_queued_mails(mail_server: MailServer, clock: MovedClock) -> None:
     """Let time pass until everybody has the mails that waited during the incident."""
 
     async def have_arrived() -> bool:
@@ -241,7 +244,7 @@ async def queued_mails_arrive(mail_server: MailServer, clock: MovedClock) -> Non
             >= QUEUED_MAILS
         )
 
-    await Platform.until(have_arrived)
+    await RemotePlatform.until(have_arrived)
 
 
 async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Path):
@@ -251,12 +254,12 @@ async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Pat
         clock.stop(recording.time_ms("embedded"))
         config = config_of(tmp_path, settings)
         recording.unpack_embedded(config.data.directory)
-        await sound(config)
+        await run_audit(config)
         async with served(config, decides=False) as connect:
-            await same_answers(recording, "embedded", connect, {})
+            await assert_same_responses(recording, "embedded", connect, {})
         clock.set(clock.now_ms())
         async with served(config):
-            await queued_mails_arrive(mail_server, clock)
+            await wait_for_queued_mails(mail_server, clock)
 
 
 async def test_a_cluster_opens_during_an_incident(
@@ -270,14 +273,14 @@ async def test_a_cluster_opens_during_an_incident(
         await restore(cluster, recording)
         async with moved_clock() as clock:
             clock.stop(recording.time_ms("cluster"))
-            await sound(cluster.config)
+            await run_audit(cluster.config)
             async with run_in_cluster(cluster.config, Kind.REGISTRATION) as connect:
-                await same_answers(recording, "cluster", connect, {})
+                await assert_same_responses(recording, "cluster", connect, {})
             clock.set(clock.now_ms())
             # By PostgreSQL's own clock, the recorded mails would have expired.
             with patch.object(PostgresNotices, "now_ms", AsyncMock(side_effect=clock.now_ms)):
                 async with run_in_cluster(cluster.config, Kind.NOTIFICATION):
-                    await queued_mails_arrive(mail_server, clock)
+                    await wait_for_queued_mails(mail_server, clock)
     finally:
         await cluster.drop()
 
@@ -291,7 +294,7 @@ async def test_this_version_can_be_recorded(tmp_path: Path):
 
 def test_comparison_reports_changed_values_and_rows_but_not_new_fields():
     row = {"id": "reg_1", "seats": [{"number": 1, "status": "held"}]}
-    request = Asked("acme", "/v1/x")
+    request = RequestKey("acme", "/v1/x")
     before = {request: [row, {"id": "reg_2"}]}
     changed = {"id": "reg_1", "seats": [{"number": 1, "status": "cancelled", "new": 1}]}
     assert unexplained(before, {request: [changed, {"id": "reg_3"}]}).splitlines() == [

@@ -1,9 +1,9 @@
 """A buyer adds an extra with questions, on a phone."""
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
-from tests.support.console.door_page import seen
-from tests.support.console.in_browser import look
+from tests.support.console.browsing import running_console
+from tests.support.console.door_page import wait_on_page
+from tests.support.console.in_browser import check_page
 from tests.support.serving import served
 
 FOR_DINNER = {"scope": "seat", "required": True, "categories": ["dinner"]}
@@ -17,9 +17,9 @@ QUESTIONS = [
 async def test_the_dialog_asks_a_dependent_question_after_its_answer(tmp_path):
     """The script for questions also runs in a dialog."""
     with browser(tmp_path) as tab:
-        async with a_console() as (house, _, _), served(house) as url:
-            await house.adopted()
-            event = await house.open_event(
+        async with running_console() as (platform, _, _), served(platform) as url:
+            await platform.adopted()
+            event = await platform.open_event(
                 pools=[{"key": key, "capacity": 9} for key in ("main", "table")],
                 categories=[
                     {"key": "std", "pools": ["main"]},
@@ -27,16 +27,16 @@ async def test_the_dialog_asks_a_dependent_question_after_its_answer(tmp_path):
                 ],
                 form={"version": 1, "questions": QUESTIONS},
             )
-            link = (await house.register(event)).json()["link"]
-            await tab.look(width=320, dark=False, language="en")
+            link = (await platform.register(event)).json()["link"]
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}")
             await tab.run("document.querySelector('a[href*=addons]').click()")
-            await seen(tab, "!!document.querySelector('dialog[open] form button')")
+            await wait_on_page(tab, "!!document.querySelector('dialog[open] form button')")
             await tab.run("document.querySelector('dialog[open] form button').click()")
-            await seen(tab, "document.querySelector('[data-only-if]')?.disabled")
+            await wait_on_page(tab, "document.querySelector('[data-only-if]')?.disabled")
             await tab.run("document.querySelector('dialog[open] [value=true]').click()")
             await tab.fill({"Allergy": "Nuts"})
-            await look(tab)
+            await check_page(tab)
             await tab.follow("Add")
-            order = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+            order = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
             assert order["seats"][0]["answers"] == {"allergic": True, "allergy": "Nuts"}

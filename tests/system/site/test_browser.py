@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from tests.support.browser import Browser, browser
-from tests.support.house import House, a_house, person, quick
-from tests.support.invoices.business import TAXED, a_business
+from tests.support.invoices.business import TAXED, invoicing_platform
 from tests.support.payments.shop import eventually
+from tests.support.platform import Platform, person, quick, running_platform
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series
+from tests.support.series.series import create_weekly_series
 from tests.support.serving import served, served_app
 from tests.support.site.conference import ACCOUNT, BOB, conference
 from tests.support.site.ticket_form import CONFERENCE, KINDS, total
@@ -31,17 +31,17 @@ QUESTIONS = [
     },
     *({"key": kind, "label": kind, "kind": kind} for kind in KINDS),
 ]
-OFFERED: dict[str, Any] = CONFERENCE | {
+FULL_EVENT: dict[str, Any] = CONFERENCE | {
     "form": {"version": 1, "questions": QUESTIONS},
     "payment": {"at_door": True, "transfer": ACCOUNT},
     "attendee_names": True,
     "access_codes": [{"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}, "uses": 1}],
 }
-LOOKS = ((1280, False), (390, True))
-FEWER = """document.querySelectorAll(".operation ~ .operation").forEach((node) => node.remove())"""
+VIEWPORTS = ((1280, False), (390, True))
+TRIM_API_DOCS = """document.querySelectorAll(".operation ~ .operation").forEach((node) => node.remove())"""
 """JavaScript that keeps one operation per section of the API reference, which has 17,000 similar elements."""
 TOTAL = "document.getElementById('total').textContent"
-SENT = "Object.fromEntries(new FormData(document.getElementById('form')))"
+FORM_DATA = "Object.fromEntries(new FormData(document.getElementById('form')))"
 
 
 async def tick(tab: Browser, name: str, value: str = "true") -> None:
@@ -54,17 +54,21 @@ async def type_in(tab: Browser, fields: dict[str, str]) -> None:
         await tab.type(text)
 
 
-async def pages_of(house: House) -> list[str]:
+async def sample_paths(platform: Platform) -> list[str]:
     """Create sample data, and return a path for every kind of page."""
-    order, path = await conference(house, {"category": "conf", "addons": ["rust", "eat"]}, BOB, **OFFERED)
+    order, path = await conference(
+        platform, {"category": "conf", "addons": ["rust", "eat"]}, BOB, **FULL_EVENT
+    )
     event, seats = order["registration"]["event"], order["registration"]["seats"]
-    offered = await house.public.post(
+    offered = await platform.public.post(
         f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": seats[0]["number"]}
     )
-    ticket_link = house.signer.seat_link(order["registration"]["id"], seats[1]["number"], 1)
-    full = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-    free = await house.open_event(categories=[{"key": "free"}])
-    seated, waiting = [(await house.register(full, person(name))).json()["link"] for name in ("Eve", "Bob")]
+    ticket_link = platform.signer.seat_link(order["registration"]["id"], seats[1]["number"], 1)
+    full = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+    free = await platform.open_event(categories=[{"key": "free"}])
+    seated, waiting = [
+        (await platform.register(full, person(name))).json()["link"] for name in ("Eve", "Bob")
+    ]
     return [
         "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?n.conf=3&n.eat=1&step=details",
         f"/e/{full}", f"/e/{full}?step=details", f"/e/{free}", "/docs?operation=register", "/e/evt_x",
@@ -77,16 +81,16 @@ async def pages_of(house: House) -> list[str]:
 
 async def test_public_pages_have_no_accessibility_violations(tmp_path, full):
     """Without --full, each page is checked in only one of the viewports."""
-    async with a_house() as house:
-        paths = await pages_of(house)
-        async with served(house) as url:
+    async with running_platform() as platform:
+        paths = await sample_paths(platform)
+        async with served(platform) as url:
             with browser(tmp_path) as tab:
                 for number, path in enumerate(paths):
                     await tab.open(url + path)
                     if not full:
-                        await tab.run(FEWER)
-                    for width, dark in LOOKS if full else [LOOKS[number % len(LOOKS)]]:
-                        await tab.look(width=width, dark=dark)
+                        await tab.run(TRIM_API_DOCS)
+                    for width, dark in VIEWPORTS if full else [VIEWPORTS[number % len(VIEWPORTS)]]:
+                        await tab.emulate(width=width, dark=dark)
                         assert await tab.violations() == [], path
                         assert await tab.run("location.href") == url + path
                         assert await tab.run("document.documentElement.scrollWidth <= innerWidth"), path
@@ -97,15 +101,15 @@ async def test_checkout_keeps_input_across_reloads_language_changes_and_going_ba
     diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
     pools = [{"key": "main", "capacity": 90}]
     typed = {"name": "Ada", "s0.category": "std", "s1.category": "vip", "s1.q.diet": "vegan"}
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(pools=pools, form={"version": 1, "questions": [diet]})
-        simple = await house.open_event(pools=pools, payment={"at_door": True})
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(pools=pools, form={"version": 1, "questions": [diet]})
+        simple = await platform.open_event(pools=pools, payment={"at_door": True})
         with browser(tmp_path) as tab:
 
             async def add_ticket(ticket: str) -> None:
                 await tab.run(f"document.querySelector('[data-key={ticket}] [data-step=\"1\"]').click()")
 
-            await tab.look(width=390, dark=False, language="en")
+            await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")
             await add_ticket("vip")
             assert await tab.run(TOTAL) == "€99.00", "nothing was preselected"
@@ -114,24 +118,24 @@ async def test_checkout_keeps_input_across_reloads_language_changes_and_going_ba
             assert await tab.run(TOTAL) == "€124.00"
             await tab.follow("Continue")
             await type_in(tab, {"name": "Ada", "s0.q.diet": "vegan"})
-            before = await tab.run(SENT)
+            before = await tab.run(FORM_DATA)
             await tab.leave("location.reload()")
-            assert await tab.run(SENT) == before
+            assert await tab.run(FORM_DATA) == before
             await tab.back("document.querySelector('[data-key=vip]')")
             await tab.follow("Continue")
             await tab.follow("Same as ticket 1")
-            assert (await tab.run(SENT)).items() >= typed.items()
+            assert (await tab.run(FORM_DATA)).items() >= typed.items()
             await tab.follow("Tickets")
             await add_ticket("vip")
             await tab.follow("Continue")
             await tab.click("English")
             await tab.follow("Deutsch")
-            assert (await tab.run(SENT)).items() >= (typed | {"s2.category": "vip"}).items()
+            assert (await tab.run(FORM_DATA)).items() >= (typed | {"s2.category": "vip"}).items()
             await tab.open(f"{url}/e/{simple}?n.std=2")
             await tab.click("English")
             await tab.follow("Deutsch")
             await tab.follow("Weiter")
-            assert (await tab.run(SENT))["seats"] == "2"
+            assert (await tab.run(FORM_DATA))["seats"] == "2"
             assert await tab.run("document.getElementById('order').getBoundingClientRect().bottom < 700")
             assert tab.errors == []
 
@@ -140,16 +144,16 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
     """Input survives a reload, a language change and going back. The total follows a buyer-chosen price."""
     chosen_price = {"categories": [PRICED["categories"][0] | {"minimum_minor": 500}]}
     typed = {"name": "Ada", "email": "ada@example.org"}
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(**TIMES, **PRICED | chosen_price)
-        series = await a_series(house, event=event)
-        registered = (await house.register(await house.open_event(passing_on=True))).json()
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(**TIMES, **PRICED | chosen_price)
+        series = await create_weekly_series(platform, event=event)
+        registered = (await platform.register(await platform.open_event(passing_on=True))).json()
         seat = {"seat": registered["registration"]["seats"][0]["number"]}
-        offer = (await house.public.post(f"/v1/registrations/{registered['link']}/offers", json=seat)).json()[
-            "offer"
-        ]
+        offer = (
+            await platform.public.post(f"/v1/registrations/{registered['link']}/offers", json=seat)
+        ).json()["offer"]
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=False, language="en")
+            await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/acme/{series}/dates")
             await tab.run("[...document.querySelectorAll('[type=checkbox]')].slice(0, 2).map(x => x.click())")
             await tab.leave("location.reload()")
@@ -157,10 +161,10 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.follow("Continue")
             await type_in(tab, typed | {"s0.price.std": "30"})
             await tab.until(f"{TOTAL} == '€60.00'")
-            before = await tab.run(SENT)
+            before = await tab.run(FORM_DATA)
             await tab.leave("location.reload()")
             await tab.until(f"{TOTAL} == '€60.00'")
-            assert await tab.run(SENT) == before
+            assert await tab.run(FORM_DATA) == before
             assert await tab.violations() == []
             await tab.back("document.querySelector('[name=step]')")
             await tab.follow("Continue")
@@ -170,10 +174,10 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.follow("Weiter")
             await tab.click("Deutsch")
             await tab.follow("English")
-            assert (await tab.run(SENT)).items() >= (typed | {"total": "6000"}).items()
+            assert (await tab.run(FORM_DATA)).items() >= (typed | {"total": "6000"}).items()
             await tab.follow("Buy now")
             await tab.open(f"{url}/e/acme/{series}/dates?all=1&n.std=1")
-            assert (await tab.run(SENT))["email"] == "", "the next order begins empty"
+            assert (await tab.run(FORM_DATA))["email"] == "", "the next order begins empty"
             await type_in(tab, typed | {"email": "bo@example.org"})
             await tab.follow("Buy now")
             order = await tab.run("location.pathname")
@@ -184,19 +188,19 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.open(f"{url}/o/{offer}")
             await type_in(tab, typed)
             await tab.leave("location.reload()")
-            assert (await tab.run(SENT)).items() >= typed.items()
+            assert (await tab.run(FORM_DATA)).items() >= typed.items()
             assert tab.errors == []
 
 
-def lengthened(value: Any, name: str = "") -> Any:
+def with_longest_texts(value: Any, name: str = "") -> Any:
     """Return the event data with its texts replaced by unbreakable ones of maximum length."""
     if isinstance(value, dict):
         long_choices = {"choices": dict.fromkeys(value.get("choices", ()), "W" * limits.TEXT_MAX_CHARS)}
-        return {key: lengthened(item, key) for key, item in value.items()} | (
+        return {key: with_longest_texts(item, key) for key, item in value.items()} | (
             long_choices if "choices" in value else {}
         )
     if isinstance(value, list):
-        return [lengthened(item) for item in value]
+        return [with_longest_texts(item) for item in value]
     longest = {"account_holder": 70} | dict.fromkeys(("title", "summary", "label"), limits.TEXT_MAX_CHARS)
     return "W" * longest[name] if name in longest else value
 
@@ -205,23 +209,23 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
     long = "W" * limits.NAME_MAX_CHARS
     email = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
     friend = {"category": "conf", "attendee": {"name": long, "email": f"b{email[1:]}"}}
-    event = lengthened(OFFERED) | {"title": long, "venue": long}
-    async with a_house() as house:
-        event_id = await house.open_event(**event)
+    event = with_longest_texts(FULL_EVENT) | {"title": long, "venue": long}
+    async with running_platform() as platform:
+        event_id = await platform.open_event(**event)
         body = person() | {"seats": [{"category": "conf", "addons": ["rust"]}, friend]}
         body["contact"] = {"name": long, "email": email}
-        response = await house.register(event_id, body)
+        response = await platform.register(event_id, body)
         assert response.status_code == 201, response.text
         link, seat = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
         body |= {"payment": "at_door", "contact": {"name": long, "email": f"c{email[1:]}"}}
-        valid = (await house.register(event_id, body)).json()
-        payer = house.signer.payer(valid["registration"]["id"], 1)
-        offer = (await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat})).json()[
+        valid = (await platform.register(event_id, body)).json()
+        payer = platform.signer.payer(valid["registration"]["id"], 1)
+        offer = (await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat})).json()[
             "offer"
         ]
-        async with served(house) as url:
+        async with served(platform) as url:
             with browser(tmp_path) as tab:
-                await tab.look(width=320, dark=False)
+                await tab.emulate(width=320, dark=False)
                 for path in (
                     f"/e/{event_id}?n.conf=3&n.eat=1&step=details", f"/e/{event_id}", f"/embed/{event_id}",
                     "/e/acme", f"/r/{link}", f"/r/{link}/change",
@@ -235,22 +239,24 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
 
 async def test_script_formats_the_total_like_the_server_in_every_currency(tmp_path):
     """Browsers use a different number of decimals for some currencies."""
-    async with a_house() as house, served(house) as url:
+    async with running_platform() as platform, served(platform) as url:
         with browser(tmp_path) as tab:
             for currency in ("HUF", "RSD", "JPY", "KWD"):
                 price = {"amount_minor": 1234500, "currency": currency}
-                event = await house.open_event(categories=[{"key": "std", "price": price}])
+                event = await platform.open_event(categories=[{"key": "std", "price": price}])
                 await tab.open(f"{url}/e/{event}?lang=en")
-                assert await tab.run(TOTAL) == total((await house.public.get(f"/e/{event}")).text), currency
+                assert await tab.run(TOTAL) == total((await platform.public.get(f"/e/{event}")).text), (
+                    currency
+                )
 
 
 async def test_the_script_sends_what_the_form_sends(tmp_path):
     """Sending the order by script and then as a plain form must register once, so the requests are
     identical.
     """
-    async with a_house() as house:
-        event = await house.open_event(**OFFERED)
-        async with served(house) as url:
+    async with running_platform() as platform:
+        event = await platform.open_event(**FULL_EVENT)
+        async with served(platform) as url:
             with browser(tmp_path) as tab:
                 await tab.open(f"{url}/e/{event}?n.conf=2&n.go=1&lang=en")
                 await tab.click("I have a code")
@@ -264,16 +270,16 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
                     await tick(tab, name, value)
                 people = {"name": "Ada", "email": "ada@example.org", "s1.attendee": "Bob"}
                 await type_in(tab, people | {"s1.email": "bob@example.org"})
-                fields = await tab.run(SENT)
+                fields = await tab.run(FORM_DATA)
                 await tab.follow("Buy now")
                 path, language = await tab.run("[location.pathname, navigator.languages.join()]")
                 assert tab.errors == []
-        resubmitted = await house.public.post(
+        resubmitted = await platform.public.post(
             f"/e/{event}?lang=en", data=fields, headers={"accept-language": language}
         )
         assert resubmitted.status_code == 303, resubmitted.text
         assert resubmitted.headers["location"].startswith(path)
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["category"] for seat in row["seats"]] == ["conf", "conf", "eat", "go"]
         assert row["seats"][0]["answers"] == {"diet": ["b"]}
         assert row["seats"][1]["attendee"] == {"name": "Bob", "email": "bob@example.org"}
@@ -287,8 +293,8 @@ async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
     ]
     pools = [{"key": "room", "capacity": 9}, {"key": "early", "capacity": 1}]
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(
             pools=pools, categories=steps, payment={"at_door": True}, waitlist={"size": 5}
         )
         with browser(tmp_path) as tab:
@@ -298,18 +304,18 @@ async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
             assert await tab.run(TOTAL) == "€55.00"
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await house.register(event, person("Eve", category="early"))
+            await platform.register(event, person("Eve", category="early"))
             await tab.follow("Buy now")
             assert await tab.run(TOTAL) == "€60.00"
             await tab.follow("Buy now")
-        _, row = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        _, row = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (row["status"], row["payment"]["total_minor"]) == ("confirmed", 6000)
 
 
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
-    async with a_business(categories=[vip]) as (house, event), served(house) as url:
-        other = await house.open_event(**(TAXED | {"slug": "other"}))
+    async with invoicing_platform(categories=[vip]) as (platform, event), served(platform) as url:
+        other = await platform.open_event(**(TAXED | {"slug": "other"}))
         with browser(tmp_path) as tab:
             marked = "[...document.querySelectorAll('[aria-invalid]')].map((field) => field.name)"
             for ordered, missing in (
@@ -329,11 +335,11 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
     """With the script there is no page in between, and going back leads to the same order."""
 
     async def app(scope, receive, send):
-        await house.service.app(scope, receive, send)
+        await platform.service.app(scope, receive, send)
 
-    async with served_app(app) as url, a_house(quick(base_url=url)) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}})
+    async with served_app(app) as url, running_platform(quick(base_url=url)) as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(payment={"online": {}})
         with browser(tmp_path) as tab:
             await tab.allow_scripts(scripts)
             await tab.open(f"{url}/e/{event}?lang=en&n.std=1")
@@ -346,14 +352,14 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
             if scripts:
                 await tab.back("document.getElementById('name')?.value === 'Ada'")
                 await tab.follow("Buy now")
-        assert len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1
+        assert len((await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1
 
 
 async def test_going_back_from_the_payment_changes_the_order(tmp_path):
     """Both steps name the reservation. The last ticket, the code and the details are still the buyer's."""
 
     async def app(scope, receive, send):
-        await house.service.app(scope, receive, send)
+        await platform.service.app(scope, receive, send)
 
     async def type_price(text):
         await tab.fill({"Your price": text})
@@ -362,9 +368,9 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
         )
 
     reserved = "document.body?.innerText.includes('You have reserved 1 ticket')"
-    async with served_app(app) as url, a_house(quick(base_url=url)) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(
+    async with served_app(app) as url, running_platform(quick(base_url=url)) as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(
             pools=[{"key": "hall", "capacity": 1}],
             categories=[
                 {"key": "std", "pools": ["hall"], "price": {"amount_minor": 2500}, "minimum_minor": 500}
@@ -374,7 +380,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             payment={"online": {}},
         )
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=False, language="en")
+            await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}?lang=en&code=half")
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
@@ -403,13 +409,13 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await tab.open(f"{url}/e/{event}?step=details&lang=en")
             await tab.until("performance.getEntries().some(({name}) => name.includes('/reserved/'))")
             assert not await tab.run(reserved)
-        orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(order["status"] for order in orders) == ["cancelled", "held"]
 
 
 async def test_api_reference_dialog_sends_a_request_and_shows_the_response(tmp_path):
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event()
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event()
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/docs?lang=en")
             await tab.run("document.querySelector('#getEvent a').click()")

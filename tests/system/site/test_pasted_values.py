@@ -6,8 +6,8 @@ from random import Random
 
 import veltrix
 from tests.support.browser import browser
-from tests.support.house import a_house
 from tests.support.pasted_values import TICKET, decorated, grouped
+from tests.support.platform import running_platform
 from tests.support.serving import served
 from tests.support.site.ticket_form import registrations
 
@@ -27,8 +27,8 @@ async def test_check_in_script_extracts_ticket_codes_from_pasted_text(tmp_path):
 
 async def test_price_with_a_decimal_comma_is_accepted_and_an_ambiguous_one_refused(tmp_path):
     ticket_type = {"key": "std", "title": "Evening", "price": {"amount_minor": 2000}, "minimum_minor": 500}
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(categories=[ticket_type], payment={"at_door": True})
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(categories=[ticket_type], payment={"at_door": True})
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en&step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org", "Your price": "12.500"})
@@ -38,5 +38,5 @@ async def test_price_with_a_decimal_comma_is_accepted_and_an_ambiguous_one_refus
             await tab.type("12,50 €")
             await tab.until(f"{TOTAL} === '€12.50'")
             await tab.follow("Buy now")
-        (order,) = await registrations(house, event)
+        (order,) = await registrations(platform, event)
         assert order["seats"][0]["price"]["amount_minor"] == 1250

@@ -10,15 +10,15 @@ import uvicorn
 
 from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 
-SOONER = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
-FILLED_IN = b"""
+FAST_TIMERS = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
+SUBMIT_FORM = b"""
 form.elements.namedItem("name").value = "Ada";
 form.elements.namedItem("email").value = "ada@example.org";
 form.requestSubmit();
 """
-GOES_BACK = b"""
+GO_BACK_AND_RESUBMIT = b"""
 const sent = document.getElementById("form");
 const orderAgain = () => {
   sent.elements.namedItem("name").value = "Ada";
@@ -28,23 +28,23 @@ const orderAgain = () => {
 if (sent) window.addEventListener("pageshow", orderAgain);
 else window.addEventListener("load", () => setTimeout(() => history.back()));
 """
-TELLS = b"""
+REPORT_SEATS_LEFT = b"""
 const tell = () => fetch("/told?" + encodeURI(document.querySelector(".left").textContent));
 new MutationObserver(tell).observe(document.body, { childList: true, subtree: true });
 """
 
 
-class Site:
+class FlakyProxy:
     """An ASGI wrapper that counts requests and appends `script` to the pages' scripts.
 
     It responds with 502 to the first `refusals` requests for each live update path.
     """
 
-    def __init__(self, house, refusals, script=b""):
-        self.house = house
+    def __init__(self, platform, refusals, script=b""):
+        self.platform = platform
         self.refusals = refusals
         self.script = script
-        self.asked: Counter[str] = Counter()
+        self.request_counts: Counter[str] = Counter()
         self._request_arrived = asyncio.Condition()
 
     async def __call__(self, scope, receive, send):
@@ -52,12 +52,12 @@ class Site:
         request_line = f"{scope['method']} {path}"
         if path == "/told":
             request_line += f" {scope['query_string'].decode()}"
-        self.asked[request_line] += 1
+        self.request_counts[request_line] += 1
         async with self._request_arrived:
             self._request_arrived.notify_all()
         is_live = path.endswith("/stream") or path.startswith("/seats/")
         refusals = self.refusals if is_live else int(path.startswith("/v1/decisions/"))
-        if self.asked[request_line] <= refusals:
+        if self.request_counts[request_line] <= refusals:
             await send({"type": "http.response.start", "status": 502, "headers": []})
             await send({"type": "http.response.body", "body": b"Bad gateway"})
         elif (
@@ -66,9 +66,9 @@ class Site:
             and not any(name in path for name in ("address", "kit"))
         ):
             plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
-            await self.house.service.app(scope | {"headers": plain}, receive, self._with_script(send))
+            await self.platform.service.app(scope | {"headers": plain}, receive, self._with_script(send))
         else:
-            await self.house.service.app(scope, receive, send)
+            await self.platform.service.app(scope, receive, send)
 
     def _with_script(self, send):
         async def send_patched(message):
@@ -76,16 +76,18 @@ class Site:
                 headers = [header for header in message["headers"] if header[0] != b"content-length"]
                 await send(message | {"headers": headers})
             else:
-                await send(message | {"body": SOONER + message["body"] + self.script})
+                await send(message | {"body": FAST_TIMERS + message["body"] + self.script})
 
         return send_patched
 
-    async def sees(self, start, end="", times=1):
+    async def wait_for_request(self, start, end="", times=1):
         """Wait for `times` requests whose "METHOD path" begins with `start` and ends with `end`."""
 
         def count_matches():
             return sum(
-                count for line, count in self.asked.items() if line.startswith(start) and line.endswith(end)
+                count
+                for line, count in self.request_counts.items()
+                if line.startswith(start) and line.endswith(end)
             )
 
         async with asyncio.timeout(30), self._request_arrived:
@@ -93,7 +95,7 @@ class Site:
 
 
 @asynccontextmanager
-async def visited(site, path, directory):
+async def open_in_browser(site, path, directory):
     """Serve the site, and keep `path` open in Chromium while the block runs."""
     port = free_port()
     config = uvicorn.Config(
@@ -123,49 +125,53 @@ async def visited(site, path, directory):
 
 
 async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_path):
-    async with a_house() as house:
-        event = await house.open_event()
-        await house.pause()
-        house.service.reconfigure(quick(held_requests_max=0))  # in line at once
-        site = Site(house, refusals=1_000, script=FILLED_IN)
-        async with visited(site, f"/e/{event}?lang=en&step=details", tmp_path):
-            await site.sees("GET /v1/decisions/", "/stream")
-            await site.sees("GET /v1/decisions/", times=5)  # refused once, and told to wait after that
-            await house.decide()
-            await site.sees("GET /r/")
-        assert site.asked[f"POST /line/{event}"] == 1
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        await platform.pause()
+        platform.service.reconfigure(quick(held_requests_max=0))  # in line at once
+        site = FlakyProxy(platform, refusals=1_000, script=SUBMIT_FORM)
+        async with open_in_browser(site, f"/e/{event}?lang=en&step=details", tmp_path):
+            await site.wait_for_request("GET /v1/decisions/", "/stream")
+            await site.wait_for_request(
+                "GET /v1/decisions/", times=5
+            )  # refused once, and told to wait after that
+            await platform.decide()
+            await site.wait_for_request("GET /r/")
+        assert site.request_counts[f"POST /line/{event}"] == 1
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert len(rows) == 1
 
 
 async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
-    async with a_house() as house:
-        event = await house.open_event()
-        site = Site(house, refusals=0, script=GOES_BACK)
-        async with visited(site, f"/e/{event}?lang=en&step=details&js=1", tmp_path):
-            await site.sees(f"POST /line/{event}")
-            await site.sees(f"POST /e/{event}", times=2)  # the browser knows that it registered here
-            await site.sees("GET /r/", times=3)
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        site = FlakyProxy(platform, refusals=0, script=GO_BACK_AND_RESUBMIT)
+        async with open_in_browser(site, f"/e/{event}?lang=en&step=details&js=1", tmp_path):
+            await site.wait_for_request(f"POST /line/{event}")
+            await site.wait_for_request(
+                f"POST /e/{event}", times=2
+            )  # the browser knows that it registered here
+            await site.wait_for_request("GET /r/", times=3)
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert len(rows) == 1
 
 
 async def test_seats_left_update_after_a_failed_poll(tmp_path):
-    async with a_house() as house:
-        event = await house.open_event()
-        site = Site(house, refusals=1, script=TELLS)
-        async with visited(site, f"/e/{event}?lang=en", tmp_path):
-            await site.sees(f"GET /seats/{event}")
-            await house.register(event)
-            await site.sees("GET /told 2%20left")
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        site = FlakyProxy(platform, refusals=1, script=REPORT_SEATS_LEFT)
+        async with open_in_browser(site, f"/e/{event}?lang=en", tmp_path):
+            await site.wait_for_request(f"GET /seats/{event}")
+            await platform.register(event)
+            await site.wait_for_request("GET /told 2%20left")
 
 
 async def test_waitlist_page_reloads_on_a_change_after_its_stream_was_refused_once(tmp_path):
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        _, order = [(await house.register(event, person(name))).json() for name in ("Eve", "Ada")]
-        site = Site(house, refusals=1)
-        async with visited(site, f"/r/{order['link']}?lang=en", tmp_path):
-            await site.sees("GET /v1/registrations/", "/stream")
-            await house.public.post(f"/v1/registrations/{order['link']}/cancel")
-            await site.sees("GET /r/", times=2)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+        _, order = [(await platform.register(event, person(name))).json() for name in ("Eve", "Ada")]
+        site = FlakyProxy(platform, refusals=1)
+        async with open_in_browser(site, f"/r/{order['link']}?lang=en", tmp_path):
+            await site.wait_for_request("GET /v1/registrations/", "/stream")
+            await platform.public.post(f"/v1/registrations/{order['link']}/cancel")
+            await site.wait_for_request("GET /r/", times=2)

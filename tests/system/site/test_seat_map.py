@@ -3,8 +3,8 @@
 import pytest
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
-from tests.support.spots import THEATRE, party
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.seats import THEATRE, party
 
 CHOSEN = "[...document.querySelectorAll('[data-spot]')].map((list) => list.value)"
 
@@ -21,22 +21,22 @@ async def tap_back_corner(tab):
       const drawing = document.querySelector(".seat-map svg"), box = drawing.getBoundingClientRect();
       drawing.dispatchEvent(new MouseEvent("click", {clientX: box.right, clientY: box.bottom}));
     }""")
-    await look(tab)
+    await check_page(tab)
 
 
 async def test_seats_are_chosen_and_changed_on_a_phone(tab):
     """A tap moves the whole party to free seats."""
-    async with a_site() as (house, url, _):
-        event = await house.open_event(**THEATRE)
-        await tab.look(width=320, dark=False, language="en")
-        link = (await house.register(event, party("Bo", "A/1", "A/2"))).json()["link"]
+    async with served_console() as (platform, url, _):
+        event = await platform.open_event(**THEATRE)
+        await tab.emulate(width=320, dark=False, language="en")
+        link = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()["link"]
         await tab.open(f"{url}/r/{link}?all=1")
         await tab.open_dialog("Choose other seats")
         await tap_back_corner(tab)
         await tab.leave("document.querySelector('dialog form').requestSubmit()")
         assert "Row C, seats 7, 8" in await tab.run("document.body.innerText")
 
-        event = await house.open_event(**THEATRE, slug="second")
+        event = await platform.open_event(**THEATRE, slug="second")
         await tab.open(f"{url}/e/{event}?n.std=2")
         await tab.follow("Choose seats")
         await tab.run("""{
@@ -60,11 +60,11 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
 
 async def test_party_is_seated_next_to_its_wheelchair_space(tab):
     """The companion seat is highlighted too, and the arrow buttons move only the ordinary seats."""
-    async with a_site() as (house, url, _):
+    async with served_console() as (platform, url, _):
         categories = [{"key": "std", "pools": ["main"]}, {"key": "space", "pools": ["wheelchair"]}]
         hall = "[main]\nA: 1w 2c 3-8\nB: 1-8\nC: 1-6 7c 8w"
-        event = await house.open_event(hall=hall, choose_spots=True, categories=categories)
-        await tab.look(width=320, dark=False, language="en")
+        event = await platform.open_event(hall=hall, choose_spots=True, categories=categories)
+        await tab.emulate(width=320, dark=False, language="en")
         await tab.open(f"{url}/e/{event}?step=details&n.std=2&n.space=1")
         await tab.follow("Choose seats")
         await tap_back_corner(tab)

@@ -1,7 +1,8 @@
 """The checkout of several dates in a real browser."""
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.seats import THEATRE
 from tests.support.series.subscriptions import (
     MASSAGE,
     MAT,
@@ -11,22 +12,21 @@ from tests.support.series.subscriptions import (
     slot_row,
     three_dates,
 )
-from tests.support.spots import THEATRE
 
 
 async def test_a_subscriber_orders_everything_on_a_phone(tmp_path):
     """A code, an entry time, extras, a seat and a bank transfer apply to all dates."""
     programme = [slot_row("entry", "std"), slot_row("massage", "massage")]
-    async with a_site() as (house, url, _):
+    async with served_console() as (platform, url, _):
         path, events = await three_dates(
-            house, **YOGA | THEATRE | {"categories": [STANDARD, MAT, MASSAGE], "programme": programme}
+            platform, **YOGA | THEATRE | {"categories": [STANDARD, MAT, MASSAGE], "programme": programme}
         )
         with browser(tmp_path) as tab:
 
             async def tick(value):
                 await tab.run(f"document.querySelector('[value=\"{value}\"]').click()")
 
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(url + path)
             await tab.follow("Select all")
             await tick("entry/2")
@@ -34,7 +34,7 @@ async def test_a_subscriber_orders_everything_on_a_phone(tmp_path):
             await tab.run("document.querySelector('[data-reveal]').click()")
             await tab.fill({"Code": "MEMBER"})
             await tab.follow("Apply")
-            await look(tab)
+            await check_page(tab)
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await tab.follow("Choose seats")
@@ -43,10 +43,10 @@ async def test_a_subscriber_orders_everything_on_a_phone(tmp_path):
             await tick("massage/3")
             await tab.until("document.getElementById('total').textContent == '€48.00'")
             await tick("transfer")
-            await look(tab)
+            await check_page(tab)
             await tab.follow("Buy now")
-            await look(tab)
+            await check_page(tab)
             assert "€48" in await tab.run("document.querySelector('h1').textContent")
             assert tab.errors == []
-        tickets = [order["seats"][0] for order in await last_orders(house, events)]
+        tickets = [order["seats"][0] for order in await last_orders(platform, events)]
         assert [ticket["spot"] for ticket in tickets] == ["Stalls/A/5"] * 3

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.support.browser import browser
 from tests.support.failing_database import FailingDatabase
-from tests.support.house import a_house, quick, until
-from tests.support.payments.shop import a_shop, begun, bought
+from tests.support.payments.shop import create_held_order, online_shop, start_online_payment
+from tests.support.platform import quick, running_platform, until
 from tests.support.serving import served
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
@@ -19,12 +19,15 @@ async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, mon
     monkeypatch.setattr(limits, "FORM_HELD_MAX_S", 0)
     database, outcomes, meters = FailingDatabase(monkeypatch), [], NoMeters()
     meters.page_sent = outcomes.append
-    async with a_house(quick(line_shown_after_s=0.01), meters=meters) as house, served(house) as url:
-        await house.adopted()
-        event = await house.open_event()
-        await house.public.get(f"/e/{event}")
+    async with (
+        running_platform(quick(line_shown_after_s=0.01), meters=meters) as platform,
+        served(platform) as url,
+    ):
+        await platform.adopted()
+        event = await platform.open_event()
+        await platform.public.get(f"/e/{event}")
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             database.fault = "refuses"
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
@@ -44,18 +47,18 @@ async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, mon
             await tab.until(f"{HEADING} === 'One moment, please'")
             database.fault = ""
             await tab.until("Boolean(document.querySelector('article[data-page]'))")
-        assert [row["status"] for row in await registrations(house, event)] == ["cancelled"]
+        assert [row["status"] for row in await registrations(platform, event)] == ["cancelled"]
 
 
 async def test_a_payer_gets_the_ticket_although_the_webhook_was_lost(tmp_path):
     """The payment's next regular poll is a day away."""
-    async with a_shop() as (house, provider, event), served(house) as url:
-        _, link = await bought(house, event)
-        payment, records = await begun(house, link), house.service.base.stores.payments
+    async with online_shop() as (platform, provider, event), served(platform) as url:
+        _, link = await create_held_order(platform, event)
+        payment, records = await start_online_payment(platform, link), platform.service.base.stores.payments
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?done=paying")
             record = await records.get("acme", payment["id"])
-            await records.change(record, record.value, due_ms=house.clock.now_ms() + limits.DAY_MS)
+            await records.change(record, record.value, due_ms=platform.clock.now_ms() + limits.DAY_MS)
             provider.pay_at(payment["url"])
             await tab.until(f"{HEADING}?.includes('You’re going')")

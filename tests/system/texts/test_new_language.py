@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import look
+from tests.support.console.in_browser import check_page
 from tests.support.e2e.running import key_of, until
 from tests.support.languages import copy_of_veltrix, pseudo_arabic, round_trip, running_copy, translate
 from tests.support.printing import pages_of
@@ -51,10 +51,10 @@ def english_in(text):
     return re.findall(r"[A-Za-z][a-z]+", re.sub(r"\S+@\S+|https?://\S+", "", text))
 
 
-async def check(tab):
+async def assert_fully_translated(tab):
     assert await tab.run("document.dir") == "rtl"
     assert english_in(await tab.run(ALL_TEXT)) == []
-    await look(tab)
+    await check_page(tab)
 
 
 async def mails_to(platform, address, count=1):
@@ -79,21 +79,21 @@ async def mail_in(platform, event, locale, number):
 
 async def order(tab, url):
     """Order a ticket, correcting an invalid address on the way, and return the order's path."""
-    await tab.look(width=320, dark=False, language="ar")
+    await tab.emulate(width=320, dark=False, language="ar")
     await tab.open(url)
-    await check(tab)
+    await assert_fully_translated(tab)
     await tab.leave("document.querySelector('button[name=step]').click()")
-    await check(tab)
+    await assert_fully_translated(tab)
     await tab.run("document.getElementById('name').value = 'ليلى'")
     await tab.run("document.getElementById('email').value = 'guest@example'")
     await tab.run("document.getElementById('order').click()")
     await tab.until("document.querySelector('#email[aria-invalid]')")
     tab.errors.clear()  # the browser logs the status 422
-    await check(tab)
+    await assert_fully_translated(tab)
     await tab.run("document.getElementById('email').select()")
     await tab.type("guest@example.org")
     await tab.leave("document.getElementById('order').click()")
-    await check(tab)
+    await assert_fully_translated(tab)
     edges = await tab.run(LEFT_EDGES)
     assert edges == sorted(set(edges)), "the groups of the IBAN keep their order"
     return await tab.run("location.pathname")
@@ -112,14 +112,14 @@ async def test_a_ticket_is_bought_in_a_long_right_to_left_language(tmp_path):
             with browser(tmp_path) as tab:
                 path = await order(tab, f"{platform.url}/e/{event}")
                 await tab.open(f"{platform.url}/e/acme")  # the order's page would reload with the payment
-                await check(tab)
+                await assert_fully_translated(tab)
                 await mails_to(platform, "guest@example.org")
                 [registration] = (await api.get(f"/v1/events/{event}/registrations")).json()["items"]
                 payments = f"/v1/registrations/{registration['id']}/payments"
                 (await api.post(payments, json={"amount_minor": 2500})).raise_for_status()
                 for page in (path, f"{path}/tickets", f"{path}/cancel"):
                     await tab.open(platform.url + page)
-                    await check(tab)
+                    await assert_fully_translated(tab)
             [ticket] = pages_of(await api.get(f"{path}/tickets.pdf?lang=ar"))
             assert ticket.get_textpage().get_charbox(0)[0] > ticket.get_width() / 2
         for mail in await mails_to(platform, "guest@example.org", 2):

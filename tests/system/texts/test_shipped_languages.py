@@ -4,8 +4,8 @@ import email
 import email.policy
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import look
-from tests.support.e2e.running import Platform, until
+from tests.support.console.in_browser import check_page
+from tests.support.e2e.running import ServerProcess, until
 from tests.support.printing import pages_of
 from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES
 
@@ -15,12 +15,12 @@ EVENT = {"categories": [TICKET], "pools": [{"key": "main", "capacity": 50}], "pa
 
 async def check(tab, language):
     assert await tab.run("document.documentElement.lang") == language
-    await look(tab)
+    await check_page(tab)
 
 
 async def buy(tab, platform, event, language):
     address = f"guest-{language}@example.org"
-    await tab.look(width=320, dark=False, language=language)
+    await tab.emulate(width=320, dark=False, language=language)
     await tab.open(f"{platform.url}/e/{event}?lang={language}")
     await check(tab, language)
     await tab.leave("document.querySelector('button[name=step]').click()")
@@ -40,7 +40,7 @@ async def buy(tab, platform, event, language):
 
 async def test_an_organizer_offers_all_languages_at_once(tmp_path):
     """Each page fits 320 px and passes axe, and the mail is in the buyer's language."""
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     try:
         await platform.start()
         key = await platform.key()

@@ -11,7 +11,7 @@ import zipfile
 
 import pytest
 
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 from tests.support.site.wallet_settings import configured, wallet_files
 from veltrix.wallets.google import SAVE_URL
 
@@ -32,16 +32,16 @@ def openssl(*command):
 async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     wallets = configured(files)
     settings = quick(apple_passes=wallets.apple_passes, google_passes=wallets.google_passes)
-    async with a_house(settings) as house:
-        event = await house.open_event(venue="Town hall", hall="= Empore Süd\n[main]\nA: 1")
-        registered = (await house.register(event, person("Ada"))).json()
+    async with running_platform(settings) as platform:
+        event = await platform.open_event(venue="Town hall", hall="= Empore Süd\n[main]\nA: 1")
+        registered = (await platform.register(event, person("Ada"))).json()
         path = f"/r/{registered['link']}"
-        page = (await house.public.get(f"{path}/tickets")).text
+        page = (await platform.public.get(f"{path}/tickets")).text
         assert f"{path}/apple-wallet/1" in page
         assert f"{path}/google-wallet/1" in page
-        apple = await house.public.get(f"{path}/apple-wallet/1")
-        google = await house.public.get(f"{path}/google-wallet/1")
-        assert (await house.public.get(f"{path}/apple-wallet/2")).status_code == 404
+        apple = await platform.public.get(f"{path}/apple-wallet/1")
+        google = await platform.public.get(f"{path}/google-wallet/1")
+        assert (await platform.public.get(f"{path}/apple-wallet/2")).status_code == 404
     ticket = registered["registration"]["seats"][0]["ticket"]
 
     assert apple.headers["content-type"] == "application/vnd.apple.pkpass"

@@ -7,10 +7,10 @@ from hypothesis import strategies as st
 
 from veltrix.adapters.etcd.assignment import Member, Plan, parse, show, spread
 
-EIGHT = frozenset(range(8))
+EIGHT_PARTITIONS = frozenset(range(8))
 
 
-class Table:
+class SimulatedGroup:
     """A group whose members apply their assignment plans to a shared table of owners."""
 
     def __init__(self, members: dict[str, Member], owners: dict[int, str] | None = None) -> None:
@@ -37,36 +37,41 @@ class Table:
 
 
 def test_single_member_owns_all_partitions():
-    assert Table({"a": Member(1, EIGHT)}).settle() == {"a": set(EIGHT)}
+    assert SimulatedGroup({"a": Member(1, EIGHT_PARTITIONS)}).settle() == {"a": set(EIGHT_PARTITIONS)}
 
 
 def test_new_member_gets_even_share_with_fewest_moves():
-    group = Table({"a": Member(1, EIGHT), "b": Member(2, EIGHT)}, dict.fromkeys(EIGHT, "a"))
+    group = SimulatedGroup(
+        {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS)},
+        dict.fromkeys(EIGHT_PARTITIONS, "a"),
+    )
     assert sorted(map(len, group.settle().values())) == [4, 4]
     assert group.moves == 4
-    group.members["c"] = Member(3, EIGHT)
+    group.members["c"] = Member(3, EIGHT_PARTITIONS)
     assert sorted(map(len, group.settle().values())) == [2, 3, 3]
     assert group.moves == 4 + 2
 
 
 def test_partition_unwanted_by_one_member_goes_to_another():
-    shares = Table({"a": Member(1, EIGHT), "b": Member(2, EIGHT - {6, 7})}).settle()
+    shares = SimulatedGroup(
+        {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS - {6, 7})}
+    ).settle()
     assert {6, 7} <= shares["a"]
     assert sorted(map(len, shares.values())) == [4, 4]
-    shares = Table({"a": Member(1, EIGHT), "b": Member(2, frozenset({0}))}).settle()
-    assert shares == {"a": set(EIGHT - {0}), "b": {0}} or shares["a"] == set(EIGHT)
+    shares = SimulatedGroup({"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, frozenset({0}))}).settle()
+    assert shares == {"a": set(EIGHT_PARTITIONS - {0}), "b": {0}} or shares["a"] == set(EIGHT_PARTITIONS)
 
 
 def test_handover_in_progress_is_not_repeated_or_replaced():
-    members = {"a": Member(1, EIGHT), "b": Member(2, EIGHT)}
-    owners = dict.fromkeys(EIGHT, "a")
+    members = {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS)}
+    owners = dict.fromkeys(EIGHT_PARTITIONS, "a")
     first = spread("a", members, owners)
     assert len(first.give) == 4
     assert spread("a", members, owners, first.give).give == ()
 
 
 def test_member_does_nothing_until_its_own_key_is_visible():
-    for members in ({}, {"b": Member(1, EIGHT)}):
+    for members in ({}, {"b": Member(1, EIGHT_PARTITIONS)}):
         assert spread("a", members, {0: "a"}) == Plan((), ())
 
 
@@ -85,7 +90,7 @@ def test_assignment_converges_with_every_wanted_partition_owned(
     living = {name: Member(joined, wants) for name, (joined, wants) in members.items()}
     # An owner that no longer wants what it owns releases it by itself.
     initial_owners = {p: o for p, o in owners.items() if o not in living or p in living[o].wants}
-    shares = Table(living, initial_owners).settle()
+    shares = SimulatedGroup(living, initial_owners).settle()
     owned = set(initial_owners) | set().union(*shares.values())
     assert owned >= set().union(*(member.wants for member in living.values()))
     if len({member.wants for member in living.values()}) == 1 and set(initial_owners.values()) <= set(living):

@@ -35,15 +35,15 @@ class Client:
     def __init__(self, reason: str) -> None:
         self._reason = reason
         self.login_is_stale: bool | None = None
-        self.told = threading.Event()
+        self.reported = threading.Event()
 
     def watch(self, _: Any) -> CancelledWatch:
         return CancelledWatch(self._reason)
 
     def broke(self, _: CancelledWatch, *, login: bool) -> None:
-        if not self.told.is_set():
+        if not self.reported.is_set():
             self.login_is_stale = login
-            self.told.set()
+            self.reported.set()
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_cancelled_watch_triggers_new_login_only_for_auth_errors(reason: str, st
     follower = Follower(cast(EtcdClient, client), "/veltrix/", lambda _: None, lambda _: None)
     follower.start()
     try:
-        assert client.told.wait(20)
+        assert client.reported.wait(20)
     finally:
         follower.close()
     assert client.login_is_stale is stale

@@ -12,7 +12,7 @@ def entry(key: str, created: int, changed: int | None = None, lease: int = 7) ->
     return Entry(key, b"me", created, changed or created, lease)
 
 
-def told(key: str, revision: int, *, deleted: bool = False) -> Change:
+def watch_event(key: str, revision: int, *, deleted: bool = False) -> Change:
     kind = rpc.Event.DELETE if deleted else rpc.Event.PUT
     kv = rpc.KeyValue(key=key.encode(), create_revision=revision, mod_revision=revision, value=b"other")
     return Change(rpc.Event(type=kind, kv=kv))
@@ -21,13 +21,13 @@ def told(key: str, revision: int, *, deleted: bool = False) -> Change:
 def test_watch_event_older_than_cached_revision_is_ignored():
     cache = KeyCache()
     cache.stands(entry("a", 10))
-    cache.changed(told("a", 9, deleted=True))
-    cache.changed(told("a", 8))
+    cache.changed(watch_event("a", 9, deleted=True))
+    cache.changed(watch_event("a", 8))
     assert cache.get("a") == entry("a", 10)
     cache.gone("a", 11)
-    cache.changed(told("a", 10))
+    cache.changed(watch_event("a", 10))
     assert cache.get("a") is None
-    cache.changed(told("a", 12))
+    cache.changed(watch_event("a", 12))
     assert cache.get("a") is not None
 
 

@@ -7,17 +7,17 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
-from tests.support.house import until
+from tests.support.platform import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, Txn
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
 from veltrix.adapters.etcd.transport import LeaseGone
 from veltrix.domain.decider import NEWEST_RULES
 
-SEEN = 44
+LAST_SEEN_REVISION = 44
 
 
-class Store:
+class FakeEtcd:
     """The subset of the etcd client that the reconciler uses, starting at revision 1."""
 
     prefix = "/veltrix"
@@ -57,11 +57,11 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
     Repeated writes in the meantime would raise the revision to its old value, and a term (fencing token)
     would be issued twice.
     """
-    store, loop, listing_requests = Store(), asyncio.get_running_loop(), list[bool]()
+    store, loop, listing_requests = FakeEtcd(), asyncio.get_running_loop(), list[bool]()
     reconciler = Reconciler(
         cast("EtcdClient", store), "processing", "me", loop, lambda: listing_requests.append(True)
     )
-    reconciler.cache.listed(Listing((), SEEN, 1))
+    reconciler.cache.listed(Listing((), LAST_SEEN_REVISION, 1))
     reconciler.listed = True
     reconciler.lease_begun(7)
     reconciler.start()
@@ -78,13 +78,13 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
             reconciler.listed = True
             reconciler.wake()
         grant = await asyncio.wait_for(claim.future, 10)
-        assert grant.term.revision < SEEN
+        assert grant.term.revision < LAST_SEEN_REVISION
     finally:
         reconciler.stop()
         reconciler.finish()
 
 
-class Losing(Store):
+class LeaseLosingEtcd(FakeEtcd):
     """A fake etcd whose lease expires, with its keys, while the first response is in flight."""
 
     reconciler: Reconciler | None = None
@@ -107,7 +107,7 @@ class Losing(Store):
 
 async def test_planned_keys_are_not_written_after_lease_expires():
     """Otherwise a process that was paused beyond its lease would leave keys that never expire."""
-    store, loop = Losing(), asyncio.get_running_loop()
+    store, loop = LeaseLosingEtcd(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     store.reconciler = reconciler
     reconciler.cache.listed(Listing((), 1, 1))
@@ -128,7 +128,7 @@ async def test_planned_keys_are_not_written_after_lease_expires():
 
 async def test_known_rules_version_is_the_lowest_among_all_members():
     """A member of an earlier release publishes no version and counts as version 2."""
-    store, loop = Store(), asyncio.get_running_loop()
+    store, loop = FakeEtcd(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
     newer = Entry(f"{members}/ticker/new", b'{"wants":"","rules":%d}' % (NEWEST_RULES + 1), 2, 2, 7)
@@ -141,7 +141,7 @@ async def test_known_rules_version_is_the_lowest_among_all_members():
 
 async def test_members_exchange_clock_offsets_across_groups():
     """The result omits the member's own offset. Members of an earlier release publish none."""
-    store, loop = Store(), asyncio.get_running_loop()
+    store, loop = FakeEtcd(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
     entries = [

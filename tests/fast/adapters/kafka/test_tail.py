@@ -55,7 +55,7 @@ class _Client:
         type(self).open_count -= 1
 
 
-class _Slow(_Client):
+class _BlockingClient(_Client):
     """A fake consumer whose `poll` blocks until `released` is set."""
 
     polled = threading.Event()
@@ -67,7 +67,7 @@ class _Slow(_Client):
         return super().poll(timeout)
 
 
-async def _idle(tail: Tail) -> None:
+async def _wait_until_idle(tail: Tail) -> None:
     await asyncio.wrap_future(tail._thread.submit(lambda: None))
 
 
@@ -91,23 +91,23 @@ async def test_concurrent_queries_use_one_client_at_a_time_and_close_it(
         assert {type(result) for result in results} == {Unavailable}
     else:
         assert results == [FACT.seq] * 36
-    await _idle(tail)
+    await _wait_until_idle(tail)
     assert (_Client.peak_count, _Client.open_count) == (1, 0)
     assert threading.active_count() <= threads + 1
     tail.close()
 
 
 async def test_client_is_closed_when_queued_queries_are_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(published_facts, "Consumer", _Slow)
+    monkeypatch.setattr(published_facts, "Consumer", _BlockingClient)
     admin: Any = SimpleNamespace(bounds=_bounds)
     tail = Tail(KafkaSettings(("127.0.0.1:1",)), admin)
     first, *others = [asyncio.create_task(tail.last_seq(partition)) for partition in range(4)]
-    assert await asyncio.to_thread(_Slow.polled.wait, 60)
+    assert await asyncio.to_thread(_BlockingClient.polled.wait, 60)
     for query in others:
         query.cancel()
     await asyncio.gather(*others, return_exceptions=True)
-    _Slow.released.set()
+    _BlockingClient.released.set()
     assert await first == FACT.seq
-    await _idle(tail)
-    assert (_Slow.peak_count, _Slow.open_count) == (1, 0)
+    await _wait_until_idle(tail)
+    assert (_BlockingClient.peak_count, _BlockingClient.open_count) == (1, 0)
     tail.close()

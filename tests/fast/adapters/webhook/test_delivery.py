@@ -12,7 +12,12 @@ import pytest
 
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.delivering import delivering
-from tests.support.webhook.scenes import Moody, a_receiver, checked, three_people
+from tests.support.webhook.scenes import (
+    FlakyHandler,
+    assert_delivered,
+    fake_clock_receiver,
+    publish_three_registrations,
+)
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.ports.notification.admin_actions import AdminActionKind
@@ -23,7 +28,7 @@ SLOW = [acts.hang, acts.drip(status_line=True)]
 
 
 @pytest.fixture
-async def plain(tmp_path):
+async def sqlite_stores(tmp_path):
     """SQLite stores for notices and settings, for tests that do not depend on the database."""
     notices = await SqliteNotices.open(tmp_path / "notices.db")
     notification_settings = SqlNotificationSettings(await OutreachFile.open(tmp_path / "outreach.db"))
@@ -33,20 +38,20 @@ async def plain(tmp_path):
 
 
 @pytest.mark.parametrize("behaviour", SLOW)
-async def test_webhook_is_retried_after_receiver_timeout(plain, behaviour):
-    flaky = Moody(behaviour, takes=True)
-    async with a_receiver(flaky) as receiver, delivering(*plain, timeout_s=2.0) as harness:
+async def test_webhook_is_retried_after_receiver_timeout(sqlite_stores, behaviour):
+    flaky = FlakyHandler(behaviour, takes=True)
+    async with fake_clock_receiver(flaky) as receiver, delivering(*sqlite_stores, timeout_s=2.0) as harness:
         await harness.endpoint(receiver.url)
-        await three_people(harness)
-        await checked(harness, receiver, flaky, 5)
-        assert await harness.unknown() == 10
+        await publish_three_registrations(harness)
+        await assert_delivered(harness, receiver, flaky, 5)
+        assert await harness.count_unknown() == 10
 
 
-async def test_webhook_carries_cloud_event_without_personal_data(plain):
-    async with a_receiver() as receiver, delivering(*plain) as harness:
+async def test_webhook_carries_cloud_event_without_personal_data(sqlite_stores):
+    async with fake_clock_receiver() as receiver, delivering(*sqlite_stores) as harness:
         await harness.endpoint(receiver.url, kinds=frozenset({"registration.confirmed"}))
-        await three_people(harness)
-        webhooks = await harness.until_over(3)
+        await publish_three_registrations(harness)
+        webhooks = await harness.until_finished(3)
         assert {fact["type"] for fact in receiver.facts()} == {"veltrix.registration.confirmed.v1"}
         assert sorted(receiver.ids) == sorted(webhook.notice.id for webhook in webhooks)
         text = " ".join(body.decode().lower() for _, body in receiver.requests)
@@ -57,12 +62,12 @@ async def test_webhook_carries_cloud_event_without_personal_data(plain):
         assert registration["url"].endswith(f"/v1/registrations/{registration['id']}")
 
 
-async def test_replay_delivers_dead_letter_once_after_receiver_recovers(plain):
-    async with a_receiver(acts.answer(500)) as receiver, delivering(*plain) as harness:
+async def test_replay_delivers_dead_letter_once_after_receiver_recovers(sqlite_stores):
+    async with fake_clock_receiver(acts.respond_with(500)) as receiver, delivering(*sqlite_stores) as harness:
         await harness.endpoint(receiver.url, kinds=frozenset({"event.created"}))
         await harness.stage.event()
         await harness.stage.publish()
-        (dead,) = await harness.until_over(1)
+        (dead,) = await harness.until_finished(1)
         assert dead.status is NoticeStatus.DEAD
         assert len(receiver.ids) == 10
         receiver.behaviour = acts.accept
@@ -75,11 +80,11 @@ async def test_replay_delivers_dead_letter_once_after_receiver_recovers(plain):
         assert len(receiver.ids) == 11
 
 
-async def test_ping_is_signed_delivered_and_recorded(plain):
-    async with a_receiver() as receiver, delivering(*plain) as harness:
+async def test_ping_is_signed_delivered_and_recorded(sqlite_stores):
+    async with fake_clock_receiver() as receiver, delivering(*sqlite_stores) as harness:
         endpoint = await harness.endpoint(receiver.url)
         await harness.action(AdminActionKind.PING, target=endpoint.id)
-        (ping,) = await harness.until_over(1)
+        (ping,) = await harness.until_finished(1)
         (fact,) = receiver.facts()
         assert fact["type"] == "veltrix.endpoint.ping.v1"
         assert fact["data"]["endpoint"] == endpoint.id
@@ -89,13 +94,15 @@ async def test_ping_is_signed_delivered_and_recorded(plain):
         assert (row.code, row.outcome) == (204, "accepted")
 
 
-async def test_failing_endpoint_does_not_affect_other_endpoint(plain):
+async def test_failing_endpoint_does_not_affect_other_endpoint(sqlite_stores):
     async with (
-        a_receiver() as healthy, a_receiver(acts.answer(503)) as down, delivering(*plain) as harness
+        fake_clock_receiver() as healthy,
+        fake_clock_receiver(acts.respond_with(503)) as down,
+        delivering(*sqlite_stores) as harness,
     ):  # fmt: skip
         await harness.endpoint(healthy.url, "ep_" + "1" * 32)
         await harness.endpoint(down.url, "ep_" + "2" * 32)
-        await three_people(harness)
+        await publish_three_registrations(harness)
 
         async def served():
             webhooks = await harness.webhooks(target="ep_" + "1" * 32)
@@ -106,20 +113,20 @@ async def test_failing_endpoint_does_not_affect_other_endpoint(plain):
         assert len({webhook.notice.id for webhook in await harness.webhooks()}) == 10
 
 
-async def test_ordered_endpoint_receives_facts_in_order_despite_retries(plain):
+async def test_ordered_endpoint_receives_facts_in_order_despite_retries(sqlite_stores):
     accepted = []
 
     async def refuse_first_attempt(request):
         request_id = request.headers["webhook-id"]
         refusals[request_id] += 1
         if refusals[request_id] == 1:
-            return await acts.answer(500)(request)
+            return await acts.respond_with(500)(request)
         accepted.append((await request.json())["id"])
         return await acts.accept(request)
 
     refusals: Counter[str] = Counter()
-    async with a_receiver(refuse_first_attempt) as receiver, delivering(*plain) as harness:
+    async with fake_clock_receiver(refuse_first_attempt) as receiver, delivering(*sqlite_stores) as harness:
         await harness.endpoint(receiver.url, ordered=True)
-        await three_people(harness)
-        await harness.until_over(5)
+        await publish_three_registrations(harness)
+        await harness.until_finished(5)
     assert accepted == [f"0-{n}" for n in range(1, 6)]

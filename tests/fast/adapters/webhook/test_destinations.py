@@ -16,7 +16,7 @@ KNOWN = {
 }
 
 
-async def look(host, port):
+async def fake_resolve(host, port):
     """Resolve only the host names in `KNOWN`."""
     if host not in KNOWN:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
@@ -29,7 +29,7 @@ async def look(host, port):
 @pytest.fixture
 async def destinations():
     """A URL validator that uses the fake resolver and allows one private network."""
-    validator = WebhookDestinations(["10.9.0.0/16"], names=Names(look))
+    validator = WebhookDestinations(["10.9.0.0/16"], names=Names(fake_resolve))
     yield validator
     await validator.close()
 

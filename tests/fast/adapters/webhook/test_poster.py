@@ -14,9 +14,9 @@ from email.utils import formatdate
 import pytest
 from standardwebhooks import WebhookAsymmetric
 
-from tests.support.notification.stage import Dice
+from tests.support.notification.stage import SeededRandomBytes
 from tests.support.webhook import receiver as acts
-from tests.support.webhook.receiver import SECRET, a_closing_port, a_receiver
+from tests.support.webhook.receiver import SECRET, aborting_server, running_receiver
 from veltrix.adapters.webhook import Names, WebhookDestinations, WebhookPoster
 from veltrix.domain import limits
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key
@@ -32,7 +32,7 @@ TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 _numbers = itertools.count(1)
 
 
-def a_post(url: str, **changes) -> Post:
+def make_post(url: str, **changes) -> Post:
     """Return a webhook request with a new notice id."""
     post = Post(f"ntc_{next(_numbers):032x}", "ep_" + "0" * 32, url, BODY, (SECRET,), int(time.time()), TRACE)
     return replace(post, **changes)
@@ -47,7 +47,7 @@ async def poster():
 
 
 @pytest.fixture
-async def hasty():
+async def short_timeout_poster():
     """A poster with a three-second timeout, for receivers that never respond."""
     webhook_poster = WebhookPoster(LOOPBACK, timeout_s=3.0)
     yield webhook_poster
@@ -55,8 +55,8 @@ async def hasty():
 
 
 async def test_post_follows_standard_webhooks_format(poster):
-    async with a_receiver() as receiver:
-        post = a_post(receiver.url)
+    async with running_receiver() as receiver:
+        post = make_post(receiver.url)
         attempt = await poster.post(post)
     assert (attempt.sent, attempt.code, attempt.gone) == (Sent.ACCEPTED, 204, False)
     assert attempt.latency_s is not None
@@ -71,9 +71,9 @@ async def test_post_follows_standard_webhooks_format(poster):
 
 
 async def test_v2a_post_verifies_with_public_key_of_endpoint(poster):
-    secret = new_secret(Scheme.V2A, Dice())
-    async with a_receiver() as receiver:
-        post = a_post(receiver.url, secrets=(SECRET, secret))
+    secret = new_secret(Scheme.V2A, SeededRandomBytes())
+    async with running_receiver() as receiver:
+        post = make_post(receiver.url, secrets=(SECRET, secret))
         assert (await poster.post(post)).sent is Sent.ACCEPTED
     headers, body = receiver.requests[0]
     library = WebhookAsymmetric(post.endpoint, [verification_key(secret)])
@@ -81,8 +81,8 @@ async def test_v2a_post_verifies_with_public_key_of_endpoint(poster):
 
 
 async def test_retry_keeps_webhook_id_and_has_new_timestamp(poster):
-    async with a_receiver(acts.answer(500)) as receiver:
-        post = a_post(receiver.url)
+    async with running_receiver(acts.respond_with(500)) as receiver:
+        post = make_post(receiver.url)
         await poster.post(post)
         await poster.post(replace(post, at_s=post.at_s + 7))
     (first, _), (second, _) = receiver.requests
@@ -100,8 +100,8 @@ async def test_retry_keeps_webhook_id_and_has_new_timestamp(poster):
     ],
 )  # fmt: skip
 async def test_2xx_is_accepted_410_is_final_and_other_statuses_are_retryable(poster, status, sent):
-    async with a_receiver(acts.answer(status, "because")) as receiver:
-        attempt = await poster.post(a_post(receiver.url))
+    async with running_receiver(acts.respond_with(status, "because")) as receiver:
+        attempt = await poster.post(make_post(receiver.url))
     assert (attempt.sent, attempt.code) == (sent, status)
     assert attempt.gone is (status == 410)
     assert attempt.excerpt == ("" if status == 304 else "because")
@@ -109,8 +109,11 @@ async def test_2xx_is_accepted_410_is_final_and_other_statuses_are_retryable(pos
 
 
 async def test_a_redirect_is_not_followed(poster):
-    async with a_receiver() as elsewhere, a_receiver(acts.answer(307, location=elsewhere.url)) as receiver:
-        attempt = await poster.post(a_post(receiver.url))
+    async with (
+        running_receiver() as elsewhere,
+        running_receiver(acts.respond_with(307, location=elsewhere.url)) as receiver,
+    ):
+        attempt = await poster.post(make_post(receiver.url))
     assert (attempt.sent, attempt.code) == (Sent.NOT_SENT, 307)
     assert elsewhere.requests == []
 
@@ -120,29 +123,29 @@ async def test_retry_after_is_parsed_as_seconds_or_date(poster, status):
     cases = [("120", 120.0), (formatdate(time.time() + 90, usegmt=True), 90.0), ("soon", None), ("-5", None)]
     cases.append(("Mon, 01 Jan 99999999999 00:00:00 GMT", None))  # the year is out of range
     for value, wait_s in cases:
-        async with a_receiver(acts.answer(status, retry_after=value)) as receiver:
-            attempt = await poster.post(a_post(receiver.url))
+        async with running_receiver(acts.respond_with(status, retry_after=value)) as receiver:
+            attempt = await poster.post(make_post(receiver.url))
         assert attempt.retry_after_s == (None if wait_s is None else pytest.approx(wait_s, abs=2.0))
 
 
-async def test_response_timeout_has_unknown_outcome(hasty):
-    async with a_receiver(acts.hang) as receiver:
-        attempt = await hasty.post(a_post(receiver.url))
+async def test_response_timeout_has_unknown_outcome(short_timeout_poster):
+    async with running_receiver(acts.hang) as receiver:
+        attempt = await short_timeout_poster.post(make_post(receiver.url))
     assert (attempt.sent, attempt.code) == (Sent.UNKNOWN, None)
     assert len(receiver.ids) == 1
 
 
 @pytest.mark.parametrize("behaviour", [acts.reset, acts.close_after_body, acts.drip(status_line=True)])
-async def test_connection_lost_after_request_body_has_unknown_outcome(hasty, behaviour):
-    async with a_receiver(behaviour) as receiver:
-        attempt = await hasty.post(a_post(receiver.url))
+async def test_connection_lost_after_request_body_has_unknown_outcome(short_timeout_poster, behaviour):
+    async with running_receiver(behaviour) as receiver:
+        attempt = await short_timeout_poster.post(make_post(receiver.url))
     assert attempt.sent is Sent.UNKNOWN
     assert len(receiver.ids) == 1
 
 
 async def test_immediately_closed_connection_is_not_accepted(poster):
-    async with a_closing_port() as url:
-        attempt = await poster.post(a_post(url))
+    async with aborting_server() as url:
+        attempt = await poster.post(make_post(url))
     assert attempt.sent in (Sent.UNKNOWN, Sent.NOT_SENT)
 
 
@@ -156,7 +159,7 @@ async def test_non_http_response_has_unknown_outcome(poster):
 
     server = await asyncio.start_server(respond, "127.0.0.1", 0)
     async with server:
-        attempt = await poster.post(a_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
+        attempt = await poster.post(make_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
     assert attempt.sent is Sent.UNKNOWN
 
 
@@ -179,46 +182,46 @@ async def test_endless_headers_are_cut_off(poster):
 
     server = await asyncio.start_server(respond, "127.0.0.1", 0)
     async with server:
-        attempt = await poster.post(a_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
+        attempt = await poster.post(make_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
     assert attempt.sent is Sent.UNKNOWN
     assert sent_bytes < 50_000_000
 
 
 async def test_huge_success_response_is_accepted_without_reading_it_all(poster):
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         receiver.behaviour = receiver.endless
-        attempt = await poster.post(a_post(receiver.url))
+        attempt = await poster.post(make_post(receiver.url))
         assert (attempt.sent, attempt.code) == (Sent.ACCEPTED, 200)
         assert attempt.excerpt == "x" * limits.WEBHOOK_EXCERPT_BYTES
     assert receiver.streamed_bytes < 64 * 1024**2
 
 
 async def test_large_error_response_is_truncated_to_excerpt(poster):
-    async with a_receiver(acts.answer(500, "no" * 5_000_000)) as receiver:
-        attempt = await poster.post(a_post(receiver.url))
+    async with running_receiver(acts.respond_with(500, "no" * 5_000_000)) as receiver:
+        attempt = await poster.post(make_post(receiver.url))
         assert attempt.sent is Sent.NOT_SENT
         assert attempt.excerpt == "no" * (limits.WEBHOOK_EXCERPT_BYTES // 2)
-        assert (await poster.post(a_post(receiver.url))).sent is Sent.NOT_SENT
+        assert (await poster.post(make_post(receiver.url))).sent is Sent.NOT_SENT
 
 
-@pytest.mark.parametrize("behaviour", [acts.drip(status_line=False), acts.half_an_answer])
+@pytest.mark.parametrize("behaviour", [acts.drip(status_line=False), acts.truncated_response])
 async def test_slow_or_broken_response_body_does_not_change_outcome(poster, behaviour):
-    async with a_receiver(behaviour) as receiver:
-        attempt = await poster.post(a_post(receiver.url))
+    async with running_receiver(behaviour) as receiver:
+        attempt = await poster.post(make_post(receiver.url))
     assert (attempt.sent, attempt.code) == (Sent.ACCEPTED, 200)
     assert attempt.excerpt
 
 
 async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
     monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 4)
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         for _ in range(5):
-            assert (await poster.post(a_post(receiver.url))).sent is Sent.ACCEPTED
+            assert (await poster.post(make_post(receiver.url))).sent is Sent.ACCEPTED
         assert len(receiver.peers) == 1
         remaining_posts = iter(range(400))
 
         async def post_remaining() -> set[Sent]:
-            return {(await poster.post(a_post(receiver.url))).sent for _ in remaining_posts}
+            return {(await poster.post(make_post(receiver.url))).sent for _ in remaining_posts}
 
         outcomes = await asyncio.gather(*(post_remaining() for _ in range(40)))
     assert all(outcome == {Sent.ACCEPTED} for outcome in outcomes)
@@ -240,9 +243,9 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
 
     monkeypatch.setattr(Exchange, "send", recording_send)
     poster = WebhookPoster(LOOPBACK, names=Names(slow_resolve))
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         url = receiver.url.replace("127.0.0.1", "slow.example.org")
-        assert (await poster.post(a_post(url))).sent is Sent.ACCEPTED
+        assert (await poster.post(make_post(url))).sent is Sent.ACCEPTED
     await poster.close()
     assert left_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
 
@@ -251,8 +254,8 @@ async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):
     monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 1)
     monkeypatch.setattr(limits, "OUTBOUND_CONNECT_S", 0.3)
     poster = WebhookPoster(LOOPBACK, timeout_s=1.0)
-    async with a_receiver(acts.hang) as receiver:
-        attempts = await asyncio.gather(*(poster.post(a_post(receiver.url)) for _ in range(2)))
+    async with running_receiver(acts.hang) as receiver:
+        attempts = await asyncio.gather(*(poster.post(make_post(receiver.url)) for _ in range(2)))
     assert [attempt.sent for attempt in attempts] == [Sent.UNKNOWN, Sent.NOT_SENT]
     assert "busy" in attempts[1].detail
     assert len(receiver.ids) == 1
@@ -264,7 +267,7 @@ async def test_post_to_closed_port_is_not_sent(poster):
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
-    refused = await poster.post(a_post(f"http://127.0.0.1:{port}/"))
+    refused = await poster.post(make_post(f"http://127.0.0.1:{port}/"))
     assert refused.sent is Sent.NOT_SENT
     assert "no connection" in refused.detail
 
@@ -275,27 +278,27 @@ async def test_post_to_unresolvable_host_is_not_sent():
         raise socket.gaierror(socket.EAI_NONAME, "unknown")
 
     poster = WebhookPoster(LOOPBACK, names=Names(failing_resolve))
-    attempt = await poster.post(a_post("https://nowhere.example/"))
+    attempt = await poster.post(make_post("https://nowhere.example/"))
     assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "the name does not resolve")
     await poster.close()
 
 
 async def test_post_is_not_sent_when_tls_handshake_fails(poster):
-    async with a_receiver() as receiver:
-        attempt = await poster.post(a_post(receiver.url.replace("http:", "https:")))
+    async with running_receiver() as receiver:
+        attempt = await poster.post(make_post(receiver.url.replace("http:", "https:")))
     assert attempt.sent is Sent.NOT_SENT
     assert receiver.requests == []
 
 
 async def test_post_requires_trusted_certificate_for_the_host(poster, tls_receiver):
     url, authority, arrived = tls_receiver
-    attempt = await poster.post(a_post(url))
+    attempt = await poster.post(make_post(url))
     assert attempt.sent is Sent.NOT_SENT
     assert "certificate" in attempt.detail
     assert arrived == []
     trusting = WebhookPoster(LOOPBACK, tls_context=ssl.create_default_context(cafile=authority))
-    assert (await trusting.post(a_post(url))).sent is Sent.ACCEPTED
-    wrong_name = await trusting.post(a_post(url.replace("127.0.0.1", "localhost")))
+    assert (await trusting.post(make_post(url))).sent is Sent.ACCEPTED
+    wrong_name = await trusting.post(make_post(url.replace("127.0.0.1", "localhost")))
     assert wrong_name.sent is Sent.NOT_SENT
     assert len(arrived) == 1
     await trusting.close()
@@ -307,7 +310,7 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tls_receiver):
     context = ssl.create_default_context(cafile=authority.with_name("authority-without-key-usage.pem"))
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     trusting = WebhookPoster(LOOPBACK, tls_context=context)
-    attempt = await trusting.post(a_post(url))
+    attempt = await trusting.post(make_post(url))
     await trusting.close()
     assert arrived == []
     assert "key usage extension" in attempt.detail
@@ -315,9 +318,9 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tls_receiver):
 
 
 async def test_post_is_not_sent_without_valid_secret(poster):
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         for secrets in ((), ("whsec_***",)):
-            attempt = await poster.post(a_post(receiver.url, secrets=secrets))
+            attempt = await poster.post(make_post(receiver.url, secrets=secrets))
             assert attempt.sent is Sent.NOT_SENT
             assert attempt.own_fault
     assert receiver.requests == []
@@ -327,25 +330,25 @@ async def test_post_is_not_sent_without_valid_secret(poster):
     "url", ["ftp://127.0.0.1/", "https://", "http://[::1", "https://127.0.0.1 b/", "mailto:x"]
 )
 async def test_invalid_url_is_reported_as_not_sent(poster, url):
-    assert (await poster.post(a_post(url))).sent is Sent.NOT_SENT
+    assert (await poster.post(make_post(url))).sent is Sent.NOT_SENT
 
 
 async def test_trace_with_control_characters_is_omitted_from_headers(poster):
-    async with a_receiver() as receiver:
-        attempt = await poster.post(a_post(receiver.url, trace="00-abc\r\nX-Evil: 1"))
+    async with running_receiver() as receiver:
+        attempt = await poster.post(make_post(receiver.url, trace="00-abc\r\nX-Evil: 1"))
     assert attempt.sent is Sent.ACCEPTED
     assert "traceparent" not in receiver.requests[0][0]
     assert "x-evil" not in receiver.requests[0][0]
 
 
-class Changing:
+class ScriptedResolver:
     """A resolver that returns the given addresses in turn, and then repeats the last one."""
 
     def __init__(self, *answers: str) -> None:
         self.answers = list(answers)
         self.asked = 0
 
-    async def look(self, host, port):
+    async def resolve(self, host, port):
         self.asked += 1
         address = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         kind = socket.AF_INET6 if ":" in address else socket.AF_INET
@@ -355,20 +358,20 @@ class Changing:
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1", "::ffff:127.0.0.1"])
 async def test_host_resolving_to_loopback_is_refused_on_connect(address):
     """test_addresses.py checks the addresses of other machines, without connecting."""
-    poster = WebhookPoster(names=Names(Changing(address).look))
-    attempt = await poster.post(a_post("https://rebinding.example/"))
+    poster = WebhookPoster(names=Names(ScriptedResolver(address).resolve))
+    attempt = await poster.post(make_post("https://rebinding.example/"))
     assert attempt.sent is Sent.NOT_SENT
     assert attempt.detail.startswith("not allowed: ")
     await poster.close()
 
 
 async def test_a_name_that_rebinds_between_check_and_connection_is_refused():
-    saved = Names(Changing("93.184.216.34").look)  # validated, never connected to
+    saved = Names(ScriptedResolver("93.184.216.34").resolve)  # validated, never connected to
     assert await WebhookDestinations(names=saved).judge("https://rebinding.example/hooks") is None
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         port = receiver.url.split(":")[2].split("/")[0]
-        poster = WebhookPoster(names=Names(Changing("127.0.0.1").look))
-        attempt = await poster.post(a_post(f"https://rebinding.example:{port}/hooks"))
+        poster = WebhookPoster(names=Names(ScriptedResolver("127.0.0.1").resolve))
+        attempt = await poster.post(make_post(f"https://rebinding.example:{port}/hooks"))
         await poster.close()
     assert attempt.sent is Sent.NOT_SENT
     assert attempt.detail == "not allowed: 127.0.0.1 is loopback"
@@ -380,11 +383,11 @@ async def test_a_name_that_rebinds_between_check_and_connection_is_refused():
     ["127.0.0.1", "0x7f.1", "2130706433", "0177.1", "127.1", "[::ffff:127.0.0.1]", "[::1]", "localhost"],
 )
 async def test_every_spelling_of_loopback_is_refused(host):
-    async with a_receiver() as receiver:
+    async with running_receiver() as receiver:
         port = receiver.url.split(":")[2].split("/")[0]
         poster = WebhookPoster()
         for scheme in ("http", "https"):
-            attempt = await poster.post(a_post(f"{scheme}://{host}:{port}/"))
+            attempt = await poster.post(make_post(f"{scheme}://{host}:{port}/"))
             assert attempt.sent is Sent.NOT_SENT, (scheme, host)
         await poster.close()
     assert receiver.requests == []

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationError
 
-from tests.support.notification.stage import Dice
+from tests.support.notification.stage import SeededRandomBytes
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
 from veltrix.ports.notification.settings import Scheme
@@ -45,7 +45,7 @@ def test_signature_matches_standard_webhooks_example():
 
 
 def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
-    secret = new_secret(Scheme.V1A, Dice())
+    secret = new_secret(Scheme.V1A, SeededRandomBytes())
     public = verification_key(secret)
     assert public.startswith("whpk_")
     assert secret.startswith("whsk_")
@@ -59,7 +59,7 @@ def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
 
 @given(st.binary(max_size=500), st.integers(0, 99))
 def test_reference_library_verifies_v2a_signature_only_for_its_endpoint(body, seed):
-    secret = new_secret(Scheme.V2A, Dice(seed))
+    secret = new_secret(Scheme.V2A, SeededRandomBytes(seed))
     at_s = int(time.time())
     signed_headers = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
     public = [verification_key(secret)]
@@ -74,7 +74,7 @@ def test_the_last_release_reads_a_v2a_secret_without_harm():
     """The previous release derives the right public key, but cannot sign because the secret is not strict
     base64.
     """
-    secret = new_secret(Scheme.V2A, Dice())
+    secret = new_secret(Scheme.V2A, SeededRandomBytes())
     seed = base64.b64decode(secret.removeprefix("whsk_"))[:32]
     public = Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
     assert "whpk_" + base64.b64encode(public).decode() == verification_key(secret)
@@ -83,28 +83,28 @@ def test_the_last_release_reads_a_v2a_secret_without_harm():
 
 
 def test_scheme_is_recognized_from_secret():
-    assert [scheme_of(new_secret(scheme, Dice())) for scheme in Scheme] == list(Scheme)
+    assert [scheme_of(new_secret(scheme, SeededRandomBytes())) for scheme in Scheme] == list(Scheme)
 
 
 def test_post_is_signed_with_every_active_secret():
-    old, new = new_secret(Scheme.V1, Dice(1)), new_secret(Scheme.V1, Dice(2))
-    pair = new_secret(Scheme.V1A, Dice(3))
+    old, new = new_secret(Scheme.V1, SeededRandomBytes(1)), new_secret(Scheme.V1, SeededRandomBytes(2))
+    pair = new_secret(Scheme.V1A, SeededRandomBytes(3))
     at_s = int(time.time())
     signature = signatures([new, old, pair], ENDPOINT, NOTICE, at_s, b"{}")
     assert [part.split(",")[0] for part in signature.split(" ")] == ["v1", "v1", "v1a"]
     for secret in (old, new):
         Webhook(secret).verify(b"{}", headers(signature, at_s))
-    unrelated_secret = new_secret(Scheme.V1, Dice(4))
+    unrelated_secret = new_secret(Scheme.V1, SeededRandomBytes(4))
     with pytest.raises(Exception, match="No matching signature"):
         Webhook(unrelated_secret).verify(b"{}", headers(signature, at_s))
 
 
 def test_new_symmetric_secret_has_standard_format():
-    secret = new_secret(Scheme.V1, Dice())
+    secret = new_secret(Scheme.V1, SeededRandomBytes())
     assert re.fullmatch(r"whsec_[A-Za-z0-9+/]+=*", secret)
     assert 24 <= len(base64.b64decode(secret.removeprefix("whsec_"))) <= 64
     assert verification_key(secret) == secret
-    assert secret != new_secret(Scheme.V1, Dice(8))
+    assert secret != new_secret(Scheme.V1, SeededRandomBytes(8))
 
 
 @pytest.mark.parametrize(

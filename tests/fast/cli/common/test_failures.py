@@ -82,11 +82,11 @@ def test_failure_is_passed_through_unchanged():
     assert explain(failure) is failure
 
 
-def test_too_old_sqlite_is_explained(here, monkeypatch, tmp_path):
+def test_too_old_sqlite_is_explained(run_in_process, monkeypatch, tmp_path):
     """`serve` ends with exit code 3, both versions and the remedy, before it creates any data."""
     monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 37, 2))
     monkeypatch.setattr(sqlite3, "sqlite_version", "3.37.2")
-    result = here("serve", "--port", "0", "--data", str(tmp_path / "data"))
+    result = run_in_process("serve", "--port", "0", "--data", str(tmp_path / "data"))
     assert result.returncode == ExitCode.UNAVAILABLE
     assert "SQLite 3.37.2 is too old" in result.stderr
     assert "needs 3.38 or newer" in result.stderr

@@ -17,10 +17,10 @@ def test_system_config_is_used_unless_user_has_one(tmp_path):
 
 
 @pytest.mark.parametrize("command", ["key create", "member invite"])
-def test_no_second_data_directory_is_made_by_accident(tmp_path, command, here, monkeypatch):
+def test_no_second_data_directory_is_made_by_accident(tmp_path, command, run_in_process, monkeypatch):
     """Keys and links from a new data directory would not work with the system-wide service."""
     monkeypatch.setattr("veltrix.cli.common.options.SERVED_FROM", (tmp_path,))
-    result = here(*command.split(), "--organizer", "acme")
+    result = run_in_process(*command.split(), "--organizer", "acme")
     assert result.returncode == 2
     assert "there is no data" in result.stderr
     assert not (tmp_path / ".local").exists()

@@ -18,32 +18,32 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 
 
-def process(service):
+def make_metrics(service):
     return Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
 
 
-def page(metrics, at_s, url="http://h:1", started=1.0):
+def scrape(metrics, at_s, url="http://h:1", started=1.0):
     """Return the metrics page as if it had been fetched at `at_s`."""
     samples = parsed(metrics.page()[0].decode())
     samples["process_start_time_seconds"] = {(): started}
     return Page(url, at_s, samples, metrics.hot.top(10))
 
 
-def gone(at_s, url="http://h:1"):
+def failed_scrape(at_s, url="http://h:1"):
     return Page(url, at_s, error="Connection refused")
 
 
 def test_rates_and_latencies_cover_the_interval_between_scrapes():
-    first, second, view = process("processing"), process("processing"), View()
+    first, second, view = make_metrics("processing"), make_metrics("processing"), View()
     for metrics in (first, second):
         metrics.decision_latency(9.0)
         metrics.decided("register", "accepted", "")
-    view.frame([page(first, 0.0, "http://a:1"), page(second, 0.0, "http://b:1")], "t0")
+    view.frame([scrape(first, 0.0, "http://a:1"), scrape(second, 0.0, "http://b:1")], "t0")
     for metrics in (first, second):
         for _ in range(10):
             metrics.decision_latency(0.004)
             metrics.decided("register", "refused", "full")
-    frame = view.frame([page(first, 2.0, "http://a:1"), page(second, 2.0, "http://b:1")], "t1")
+    frame = view.frame([scrape(first, 2.0, "http://a:1"), scrape(second, 2.0, "http://b:1")], "t1")
     assert frame.rates["decided"] == frame.rates["refused"] == 10.0
     assert frame.rates["requests"] is None, "no process of these answers requests"
     median = frame.latencies["decided"]["p50"]
@@ -54,15 +54,15 @@ def test_rates_and_latencies_cover_the_interval_between_scrapes():
 
 def test_partitions_have_their_owner_and_their_lag():
     """The figures of an unowned partition come from the registration service."""
-    owner, registration, view = process("processing"), process("registration"), View()
+    owner, registration, view = make_metrics("processing"), make_metrics("registration"), View()
     owner.owned(0, True)
     owner.progress(0, 10, 12)
     owner.oldest_undecided(0, 0.5)
     registration.line(0, 99, 9.0)
     registration.line(1, 7, 3.5)
-    view.frame([page(owner, 0.0, "http://o:1"), page(registration, 0.0, "http://e:1")], "t0")
+    view.frame([scrape(owner, 0.0, "http://o:1"), scrape(registration, 0.0, "http://e:1")], "t0")
     owner.progress(0, 30, 31)
-    frame = view.frame([page(owner, 2.0, "http://o:1"), page(registration, 2.0, "http://e:1")], "t1")
+    frame = view.frame([scrape(owner, 2.0, "http://o:1"), scrape(registration, 2.0, "http://e:1")], "t1")
     owned, unowned = frame.partitions
     assert (owned["owner"], owned["undecided"], owned["oldest_s"]) == ("processing o:1", 1, 0.5)
     assert (owned["per_second"], owned["next_offset"]) == (10.0, 30)
@@ -70,17 +70,19 @@ def test_partitions_have_their_owner_and_their_lag():
 
 
 def test_outage_recovery_restart_and_unreadiness_are_incidents():
-    metrics, view, ready = process("ticker"), View(), {"campaigning": True}
+    metrics, view, ready = make_metrics("ticker"), View(), {"campaigning": True}
     metrics.readiness(lambda: ready)
-    view.frame([page(metrics, 0.0)], "t0")
-    assert view.frame([gone(1.0)], "t1").services[0]["state"] == "gone"
-    assert view.frame([gone(2.0)], "t2").services[0]["name"] == "ticker h:1", "who it was is remembered"
-    frame = view.frame([page(metrics, 3.0, started=2.5)], "t3")
+    view.frame([scrape(metrics, 0.0)], "t0")
+    assert view.frame([failed_scrape(1.0)], "t1").services[0]["state"] == "gone"
+    assert view.frame([failed_scrape(2.0)], "t2").services[0]["name"] == "ticker h:1", (
+        "who it was is remembered"
+    )
+    frame = view.frame([scrape(metrics, 3.0, started=2.5)], "t3")
     assert frame.services[0]["state"] == "ready"
     ready["campaigning"] = False
-    frame = view.frame([page(metrics, 4.0, started=2.5)], "t4")
+    frame = view.frame([scrape(metrics, 4.0, started=2.5)], "t4")
     assert frame.services[0] | {"state": "not ready", "why": "campaigning"} == frame.services[0]
-    frame = view.frame([page(metrics, 5.0, started=4.5)], "t5")
+    frame = view.frame([scrape(metrics, 5.0, started=4.5)], "t5")
     assert [(incident["at"], incident["what"]) for incident in frame.incidents] == [
         ("t5", "was started anew"),
         ("t4", "campaigning is no longer so"),
@@ -90,14 +92,14 @@ def test_outage_recovery_restart_and_unreadiness_are_incidents():
 
 
 def test_violations_fencing_and_quarantine_are_counted_as_incidents():
-    metrics, view = process("notification"), View()
-    processing = process("processing")
-    view.frame([page(metrics, 0.0), page(processing, 0.0, "http://p:1")], "t0")
+    metrics, view = make_metrics("notification"), View()
+    processing = make_metrics("processing")
+    view.frame([scrape(metrics, 0.0), scrape(processing, 0.0, "http://p:1")], "t0")
     metrics.checked("pools_balance", 1)
     processing.fenced(0)
     processing.fenced(0)
     processing.decided("register", "quarantined", "quarantined")
-    frame = view.frame([page(metrics, 1.0), page(processing, 1.0, "http://p:1")], "t1")
+    frame = view.frame([scrape(metrics, 1.0), scrape(processing, 1.0, "http://p:1")], "t1")
     counts = {incident["what"]: incident["count"] for incident in frame.incidents}
     assert counts == {
         "AN INVARIANT IS VIOLATED": 1,
@@ -107,13 +109,13 @@ def test_violations_fencing_and_quarantine_are_counted_as_incidents():
 
 
 def test_repeated_failures_merge_into_one_incident_beside_their_cause():
-    registration, view, up = process("registration"), View({"http://p:1": "processing-1"}), {"log": True}
+    registration, view, up = make_metrics("registration"), View({"http://p:1": "processing-1"}), {"log": True}
     registration.engines_up(lambda: up)
-    view.frame([page(registration, 0.0), gone(0.0, "http://p:1")], "t0")
+    view.frame([scrape(registration, 0.0), failed_scrape(0.0, "http://p:1")], "t0")
     up["log"] = False
     for second in range(1, 30):
         registration.append_failed("unavailable")
-        view.frame([page(registration, second), gone(second, "http://p:1")], f"t{second}")
+        view.frame([scrape(registration, second), failed_scrape(second, "http://p:1")], f"t{second}")
     incidents = [tuple(incident.values()) for incident in view.incidents]
     assert incidents == [
         ("t1", "t29", "registration h:1", "commands were not appended: 503", 29),
@@ -123,14 +125,14 @@ def test_repeated_failures_merge_into_one_incident_beside_their_cause():
 
 
 def test_limits_are_sorted_by_saturation_and_hot_events_are_summed():
-    first, second, view = process("processing"), process("processing"), View()
+    first, second, view = make_metrics("processing"), make_metrics("processing"), View()
     first.bound("small", lambda: 9, 10)
     first.bound("empty", lambda: 0, 10)
     second.bound("large", lambda: 50, 1000)
     for metrics, count in ((first, 3), (second, 2)):
         for _ in range(count):
             metrics.decided("register", "accepted", "", "evt_hot")
-    frame = view.frame([page(first, 0.0, "http://a:1"), page(second, 0.0, "http://b:1")], "t0")
+    frame = view.frame([scrape(first, 0.0, "http://a:1"), scrape(second, 0.0, "http://b:1")], "t0")
     assert [(row["bound"], row["share"]) for row in frame.bounds] == [("small", 0.9), ("large", 0.05)]
     assert [(row["event"], row["commands"]) for row in frame.hot_events] == [("evt_hot", 5)]
     json.dumps(frame.to_json())
@@ -145,13 +147,17 @@ def test_quantiles_interpolate_like_prometheus():
 
 
 def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
-    registration, owner = process("registration"), process("processing")
+    registration, owner = make_metrics("registration"), make_metrics("processing")
     silent = Diagnosis("log_answers", "Kafka does not answer: no answer within 2 s", "start its brokers")
     registration.readiness(lambda: {"log_answers": False})
     registration.line(3, 7, 24.0)
     brokers = {name: BrokerFigures(name == "1", 0, 0, 0, 0, 0) for name in ("1", "2", "3")}
     registration.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
-    pages = [page(registration, 0.0, "http://e:1"), page(owner, 0.0, "http://o:1"), gone(0.0, "http://g:1")]
+    pages = [
+        scrape(registration, 0.0, "http://e:1"),
+        scrape(owner, 0.0, "http://o:1"),
+        failed_scrape(0.0, "http://g:1"),
+    ]
     pages[0].problems = pages[1].problems = [silent]
     frame = View().frame(pages, "t0")
     assert frame.incidents[0]["what"] == "gone: Connection refused"
@@ -171,7 +177,7 @@ def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
 
 
 @contextmanager
-def answering(pages):
+def serve_pages(pages):
     """Serve `pages`, a mapping of path to (status, body), and yield the server's URL."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -207,23 +213,25 @@ def answering(pages):
     ],
 )
 def test_invalid_metrics_page_is_reported_as_error(pages, message):
-    with answering(pages) as url:
+    with serve_pages(pages) as url:
         fetched = fetch(url)
     assert fetched.error
     assert message in fetched.error
 
 
-def test_once_and_json_print_one_frame_and_fail_if_a_process_is_down(here):
-    metrics = process("ticker")
+def test_once_and_json_print_one_frame_and_fail_if_a_process_is_down(run_in_process):
+    metrics = make_metrics("ticker")
     metrics.readiness(lambda: {"started": True})
     body, _ = metrics.page()
-    with answering({"/metrics": (200, body), "/hot-events": (200, b'{"window_s": 1, "events": []}')}) as url:
-        result = here("top", "--once", "--interval", "0.2", url)
+    with serve_pages(
+        {"/metrics": (200, body), "/hot-events": (200, b'{"window_s": 1, "events": []}')}
+    ) as url:
+        result = run_in_process("top", "--once", "--interval", "0.2", url)
         assert result.returncode == 0, result.stderr
         assert f"ticker {url.removeprefix('http://')}" in result.stdout
-        both = here("top", "--json", "--interval", "0.2", url, "http://127.0.0.1:1")
+        both = run_in_process("top", "--json", "--interval", "0.2", url, "http://127.0.0.1:1")
     assert both.returncode == 1
     document = json.loads(both.stdout)
     assert [row["state"] for row in document["services"]] == ["ready", "gone"]
-    assert here("top", "--once", "ftp://h").returncode == 2
-    assert here("top", "--once", "--directory", "nowhere").returncode == 2
+    assert run_in_process("top", "--once", "ftp://h").returncode == 2
+    assert run_in_process("top", "--once", "--directory", "nowhere").returncode == 2

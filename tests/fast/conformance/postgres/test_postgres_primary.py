@@ -16,7 +16,7 @@ SETTINGS = PostgresSettings(("silent:1", "standby:1"))
 BOTH = [("silent", 1), ("standby", 1)]
 
 
-class Hosts:
+class FakeHosts:
     """Two fake hosts: "silent" times out after a second, and "standby" becomes primary on check number
     `promoted_after`.
     """
@@ -51,7 +51,7 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The standby is polled over one connection, to spare the servers during the election."""
-    hosts = Hosts(monkeypatch, promoted_after=3)
+    hosts = FakeHosts(monkeypatch, promoted_after=3)
     primary = await find_primary(SETTINGS, "probe", BOTH)
     assert primary.age.timeline == 2
     assert sorted(hosts.connected) == ["silent", "standby"]
@@ -59,13 +59,13 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
 
 
 async def test_search_waits_for_promotion_when_only_a_standby_exists(monkeypatch: pytest.MonkeyPatch) -> None:
-    hosts = Hosts(monkeypatch, promoted_after=3)
+    hosts = FakeHosts(monkeypatch, promoted_after=3)
     await find_primary(SETTINGS, "probe", [("standby", 1)])
     assert hosts.connected == ["standby"]
 
 
 async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch: pytest.MonkeyPatch) -> None:
-    hosts = Hosts(monkeypatch, promoted_after=1_000)
+    hosts = FakeHosts(monkeypatch, promoted_after=1_000)
     async with asyncio.timeout(10):
         with pytest.raises(Unavailable) as raised:
             await find_primary(SETTINGS, "probe", BOTH)
@@ -76,7 +76,7 @@ async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch:
 
 async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
     """Logins with TLS and SCRAM from every process would keep the standbys busy."""
-    hosts = Hosts(monkeypatch, promoted_after=1_000)
+    hosts = FakeHosts(monkeypatch, promoted_after=1_000)
     pool = await Postgres.open(PostgresSettings(("standby:1",), connect_timeout_s=0.3))
     for _ in range(3):
         with pytest.raises(Unavailable):
@@ -87,7 +87,7 @@ async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
 
 async def test_burst_of_short_queries_reuses_connections_instead_of_filling_the_pool(monkeypatch):
     """All waiting requests reach a new primary at once."""
-    hosts = Hosts(monkeypatch, promoted_after=0)
+    hosts = FakeHosts(monkeypatch, promoted_after=0)
     pool = await Postgres.open(PostgresSettings(("standby:1",)))
     await asyncio.gather(*(pool.read(lambda _: asyncio.sleep(0)) for _ in range(8)))
     await pool.close()

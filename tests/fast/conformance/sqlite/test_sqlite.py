@@ -71,7 +71,7 @@ async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
     await ledger.close()
 
 
-class Middleware:
+class CommitGate:
     """Counts commits, and blocks each one until `opened` is set."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -95,7 +95,7 @@ class Middleware:
         self._reached.clear()
 
 
-class Failing:
+class FailingConnection:
     """A connection wrapper whose explicit and implicit commits fail with an SQLite error code."""
 
     def __init__(self, connection: sqlite3.Connection, code: int) -> None:
@@ -114,9 +114,9 @@ class Failing:
 
 
 @contextmanager
-def failing(store: Any, code: int) -> Iterator[None]:
+def failing_commits(store: Any, code: int) -> Iterator[None]:
     connection = store._writer.connection
-    store._writer.connection = Failing(connection, code)
+    store._writer.connection = FailingConnection(connection, code)
     try:
         yield
     finally:
@@ -157,14 +157,14 @@ def _modes(directory: Path) -> dict[str, int]:
     return {path.name: stat.S_IMODE(path.stat().st_mode) for path in directory.iterdir()}
 
 
-def _put_in_the_way(directory: Path) -> None:
+def _create_obstructions(directory: Path) -> None:
     (directory / "directory.db").mkdir()
     (directory / "file").write_text("")
 
 
 @stores
 async def test_unopenable_file_raises_unavailable_with_path(store: Any, tmp_path: Path):
-    _put_in_the_way(tmp_path)
+    _create_obstructions(tmp_path)
     for path in (tmp_path / "directory.db", tmp_path / "file" / "store.db"):
         with pytest.raises(Unavailable, match="cannot be opened") as refused:
             await store.open(path)
@@ -195,7 +195,7 @@ async def test_stores_default_to_wal_and_full_sync(store: Any, tmp_path: Path):
 
 async def test_an_append_is_acknowledged_after_its_commit(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     """While COMMIT has not returned, nothing is acknowledged and nothing can be read."""
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     reading = asyncio.create_task(log.read(0, 0, 10, DEADLINE_S))
     appending = asyncio.create_task(log.append(0, Record(b"one")))
     await gate.reached()
@@ -209,7 +209,7 @@ async def test_an_append_is_acknowledged_after_its_commit(log: SqliteLog, monkey
 
 async def test_appends_beyond_batch_limit_are_split_in_order(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "APPEND_BATCH_MAX", 40)
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     gate.opened.set()
     appended = await asyncio.gather(*(log.append(0, Record(b"%d" % number)) for number in range(100)))
     assert gate.commits == 3
@@ -218,7 +218,7 @@ async def test_appends_beyond_batch_limit_are_split_in_order(log: SqliteLog, mon
 
 async def test_append_all_stores_records_contiguously(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "APPEND_BATCH_MAX", 5)
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     gate.opened.set()
     batches = [[Record(b"%d%d" % (call, number)) for number in range(3)] for call in range(3)]
     results = await asyncio.gather(*(log.append_all(0, records) for records in batches))
@@ -231,7 +231,7 @@ async def test_append_all_stores_records_contiguously(log: SqliteLog, monkeypatc
 
 async def test_appends_share_commits(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     """Appends of one event loop iteration share a commit. Those that arrive during it share the next."""
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     first = [asyncio.create_task(log.append(0, Record(b"first"))) for _ in range(100)]
     await gate.reached()
     second = [asyncio.create_task(log.append(0, Record(b"second"))) for _ in range(100)]
@@ -252,7 +252,7 @@ async def test_appends_share_commits(log: SqliteLog, monkeypatch: pytest.MonkeyP
 async def test_a_failed_commit_fails_its_whole_group(log: SqliteLog, code: int, expected: type[PortError]):
     """The error is `OutcomeUnknown` unless the commit definitely failed. Later appends succeed."""
     await log.append(0, Record(b"before"))
-    with failing(log, code):
+    with failing_commits(log, code):
         appends = [log.append(0, Record(b"%d" % number)) for number in range(5)]
         results = await asyncio.gather(*appends, return_exceptions=True)
     assert [type(result) for result in results] == [expected] * 5
@@ -307,7 +307,7 @@ async def test_a_very_large_batch_is_one_transaction(ledger: SqliteLedger, monke
         await ledger.commit(replace(changes, registrations=[*changes.registrations, forged]))
     assert await rows(ledger) == before
     for code, expected in ((sqlite3.SQLITE_FULL, Unavailable), (sqlite3.SQLITE_IOERR_FSYNC, OutcomeUnknown)):
-        with failing(ledger, code), pytest.raises(expected):
+        with failing_commits(ledger, code), pytest.raises(expected):
             await ledger.commit(changes)
         assert await rows(ledger) == before
     await ledger.commit(changes)
@@ -338,8 +338,8 @@ async def test_batch_can_be_committed_again_after_failed_commit(
     ledger: SqliteLedger, code: int, expected: type[PortError]
 ):
     driver = await gateway(ledger)
-    changes = await driver.prepare(driver.ask(CreateEvent(event_spec(), "key_hash")))
-    with failing(ledger, code), pytest.raises(expected):
+    changes = await driver.prepare(driver.envelope(CreateEvent(event_spec(), "key_hash")))
+    with failing_commits(ledger, code), pytest.raises(expected):
         await ledger.commit(changes)
     assert await rows(ledger, "decisions", "events") == []
     await ledger.commit(changes)
@@ -352,7 +352,7 @@ async def test_cancellation_waits_for_running_commit_to_complete(
     driver = await gateway(ledger)
     event = await driver.create()
     changes = await driver.prepare(*(driver.register(event) for _ in range(5)))
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     committing = asyncio.create_task(ledger.commit(changes))
     await gate.reached()
     for _ in range(3):
@@ -366,7 +366,7 @@ async def test_cancellation_waits_for_running_commit_to_complete(
     head = await ledger.head(0)
     assert head is not None and head.next_offset == changes.new_offset
     await driver.take_over()
-    await driver.registered(event)
+    await driver.create_registration(event)
 
 
 async def test_reads_do_not_wait_for_a_commit(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
@@ -374,7 +374,7 @@ async def test_reads_do_not_wait_for_a_commit(ledger: SqliteLedger, monkeypatch:
     driver = await gateway(ledger)
     event = await driver.create()
     changes = await driver.prepare(driver.register(event))
-    gate = Middleware(monkeypatch)
+    gate = CommitGate(monkeypatch)
     committing = asyncio.create_task(ledger.commit(changes))
     await gate.reached()
     assert await ledger.decision(changes.decisions[0].command) is None

@@ -13,7 +13,7 @@ from veltrix.domain.events.event import Holds
 DAY_MS = 24 * 3600 * 1000
 
 
-class Wrong(ManualClock):
+class SkewedClock(ManualClock):
     """A clock whose wall time is off by `skew_ms`, while its monotonic time is correct."""
 
     skew_ms = 0
@@ -23,11 +23,11 @@ class Wrong(ManualClock):
 
 
 async def test_forward_clock_jump_does_not_shorten_hold(tmp_path: Path):
-    clock = Wrong()
+    clock = SkewedClock()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     driver = await gateway(ledger)
     event = await driver.create(event_spec(holds=Holds(60)))
-    held = await driver.registered(event)
+    held = await driver.create_registration(event)
     clock.skew_ms = DAY_MS
     clock.ms += 59_999
     assert await ledger.due(0, clock.now_ms(), 10) == []
@@ -41,13 +41,13 @@ async def test_backward_clock_jump_does_not_extend_hold_after_restart(tmp_path: 
 
     After a restart, a hold has at most its full duration left.
     """
-    clock = Wrong()
+    clock = SkewedClock()
     clock.skew_ms = DAY_MS
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     clock.skew_ms = 0
     driver = await gateway(ledger)
     event = await driver.create(event_spec(holds=Holds(60)))
-    held = await driver.registered(event)
+    held = await driver.create_registration(event)
     await ledger.close()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     clock.ms += 59_999

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.conformance.batches import LOG, CommandGateway, by_hand, gateway
+from tests.support.conformance.batches import LOG, CommandGateway, build_changes, gateway
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import SqliteLedger, finding, known
@@ -36,14 +36,14 @@ async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
     await ledger.close()
 
 
-async def all_read(ledger: SqliteLedger) -> None:
+async def wait_until_keys_loaded(ledger: SqliteLedger) -> None:
     reading = ledger._known._reading
     assert reading is not None
     await reading
     assert ledger._known._complete
 
 
-async def on_a_new_log(ledger: SqliteLedger, driver: CommandGateway) -> CommandGateway:
+async def switch_to_new_log(ledger: SqliteLedger, driver: CommandGateway) -> CommandGateway:
     """Rebind the partition to a new log, whose much higher offsets fall into another index block."""
     before = driver.state.next_offset
     head = await ledger.rebind(
@@ -53,7 +53,7 @@ async def on_a_new_log(ledger: SqliteLedger, driver: CommandGateway) -> CommandG
     driver.state.generation, driver.state.next_offset = 1, head.next_offset
     driver.state.events.clear()
     driver.state.decided.clear()
-    await all_read(ledger)
+    await wait_until_keys_loaded(ledger)
     return driver
 
 
@@ -91,7 +91,7 @@ async def test_commands_and_people_are_found_in_old_block(
         await ledger.close()
         ledger = await SqliteLedger.open(tmp_path / "ledger.db")
         driver.ledger = ledger
-    driver = await on_a_new_log(ledger, driver)
+    driver = await switch_to_new_log(ledger, driver)
     repeated, same_person, berta = (
         await driver.decide(command, driver.register(event, "anna"), driver.register(event, "berta"))
     ).decisions
@@ -108,9 +108,12 @@ async def test_commands_and_people_are_found_in_old_block(
 async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLedger):
     driver = await gateway(ledger)
     event = await driver.create(event_spec())
-    first = await driver.registered(event, "anna")
-    driver = await on_a_new_log(ledger, driver)
-    second, other = await driver.registered(event, "anna"), await driver.registered(event, "berta")
+    first = await driver.create_registration(event, "anna")
+    driver = await switch_to_new_log(ledger, driver)
+    second, other = (
+        await driver.create_registration(event, "anna"),
+        await driver.create_registration(event, "berta"),
+    )
     assert await ledger.earlier([second, other]) == {second.id: first.id}
 
 
@@ -118,19 +121,19 @@ async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLe
 async def test_second_decision_of_command_is_rejected_across_blocks(ledger: SqliteLedger, complete: bool):
     """The index is unique only within a block, so the commit must check the other blocks."""
     driver = await gateway(ledger)
-    command = driver.ask(driver.register("evt_none").body)
+    command = driver.envelope(driver.register("evt_none").body)
     await driver.decide(command)
     other_partition = await gateway(ledger, 1)
     if complete:
-        await all_read(ledger)
+        await wait_until_keys_loaded(ledger)
     else:
         await ledger._known.close()
     with pytest.raises(Rejected, match="decided before"):
-        await ledger.commit(by_hand(other_partition, decision(other_partition, command=command.id)))
-    await ledger.commit(by_hand(other_partition, decision(other_partition, command="cmd_other")))
+        await ledger.commit(build_changes(other_partition, decision(other_partition, command=command.id)))
+    await ledger.commit(build_changes(other_partition, decision(other_partition, command="cmd_other")))
 
 
-OLDER = {
+OLD_INDEXES = {
     1: """
 CREATE UNIQUE INDEX one_first_decision ON decisions (command) WHERE original IS NULL AND command <> '';
 CREATE INDEX decisions_by_holder ON decisions (person)
@@ -148,7 +151,7 @@ CREATE INDEX decisions_by_named ON decisions (id >> 14, person)
 """The indexes that preceded the lookup tables, by schema version."""
 
 
-def make_older(path: Path, version: int) -> None:
+def downgrade_schema(path: Path, version: int) -> None:
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         if version == 1:
             connection.create_function("plain", 1, unpacked)
@@ -156,11 +159,11 @@ def make_older(path: Path, version: int) -> None:
             connection.execute("UPDATE registrations SET snapshot = plain(snapshot)")
         connection.execute("DROP TABLE decisions_by_command")
         connection.execute("DROP TABLE decisions_by_person")
-        connection.executescript(OLDER[version])
+        connection.executescript(OLD_INDEXES[version])
         connection.execute(f"PRAGMA user_version = {version}")
 
 
-@pytest.mark.parametrize("version", OLDER)
+@pytest.mark.parametrize("version", OLD_INDEXES)
 async def test_an_older_ledger_is_upgraded(tmp_path: Path, caplog: pytest.LogCaptureFixture, version: int):
     """Rows stay readable and decisions are still found. Opening the ledger read-only does not upgrade it."""
     path = tmp_path / "ledger.db"
@@ -173,24 +176,24 @@ async def test_an_older_ledger_is_upgraded(tmp_path: Path, caplog: pytest.LogCap
     rows = [row async for row in ledger.rows()]
     history = await ledger.history(event, "anna", -1, 10)
     await ledger.close()
-    make_older(path, version)
+    downgrade_schema(path, version)
     reader = await SqliteLedger.open(path, read_only=True)
     assert [row async for row in reader.rows()] == rows
     assert await reader.history(event, "anna", -1, 10) == history
     stored = await reader.decision(command.id)
     assert stored is not None and stored[0].subject == first.id
     await reader.close()
-    assert version_of(path) == version
+    assert schema_version(path) == version
     ledger = await SqliteLedger.open(path)
-    assert version_of(path) == KIND.version
+    assert schema_version(path) == KIND.version
     assert "upgrading" in caplog.text, "a long start must be explained"
     driver.ledger = ledger
     await driver.take_over()
-    await all_read(ledger)
+    await wait_until_keys_loaded(ledger)
     assert await ledger.facts(0, 0, 10) == facts
     assert await ledger.history(event, "anna", -1, 10) == history
     assert await ledger.registration(first.id) == first
-    second = await driver.registered(event, "anna")
+    second = await driver.create_registration(event, "anna")
     assert await ledger.earlier([second]) == {second.id: first.id}
     await ledger.close()
 
@@ -224,7 +227,7 @@ async def test_decisions_are_found_before_and_after_being_indexed(
         decisions = (await driver.decide(*commands, *new_commands)).decisions
         assert {entry.outcome for entry in decisions[:40]} == {Outcome.DUPLICATE}
         assert {entry.refusal for entry in decisions[40:]} == {Refusal.ALREADY_REGISTERED}
-        await all_read(ledger)
+        await wait_until_keys_loaded(ledger)
     await ledger.close()
 
 
@@ -241,7 +244,7 @@ async def test_key_loading_misses_no_decision_that_is_indexed_meanwhile(
     await asyncio.sleep(0)  # loading has started and paused between two pages
     assert not ledger._known._complete
     await driver.decide(*commands[20:])
-    await all_read(ledger)
+    await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
     assert list(ledger._known.commands_among(ids)) == ids
     assert all(ledger._known.holds(f"p{number}") for number in range(30))
@@ -253,12 +256,12 @@ async def test_key_loading_misses_no_decision_made_during_another_takeover(ledge
     commands = [second.register(event, f"p{number}") for number in range(20)]
     for command in commands:
         await asyncio.gather(first.take_over(), second.decide(command))
-    await all_read(ledger)
+    await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
     assert list(ledger._known.commands_among(ids)) == ids
 
 
-def version_of(path: Path) -> int:
+def schema_version(path: Path) -> int:
     with closing(sqlite3.connect(path)) as connection:
         version: int = connection.execute("PRAGMA user_version").fetchone()[0]
         return version
@@ -272,8 +275,8 @@ async def test_commands_are_decided_during_key_loading_and_close_leaves_no_task(
     await ledger._known.read(ledger._snapshots)
     early = driver.register(event, "early")
     await driver.decide(early)
-    await all_read(ledger)
-    assert not ledger._known.commands_among([driver.ask(early.body).id])
+    await wait_until_keys_loaded(ledger)
+    assert not ledger._known.commands_among([driver.envelope(early.body).id])
     assert ledger._known.commands_among([early.id]) == [early.id]
     await ledger._known.read(ledger._snapshots)
     await ledger.close()

@@ -6,7 +6,7 @@ import inspect
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.passkeys import send
 from veltrix.domain import limits
 from veltrix.ports.members import Role
@@ -16,8 +16,8 @@ from veltrix.ports.members import Role
     "credential", ["", "{}", "[1]", '{"rawId": "é", "response": {"clientDataJSON": "e30"}}', "x" * 9_000]
 )
 async def test_malformed_credential_is_refused_with_error_page(credential):
-    async with a_console() as (house, _, browser):
-        page = await send(house, credential)
+    async with running_console() as (platform, _, browser):
+        page = await send(platform, credential)
         assert page.status_code == 400
         assert "The passkey was not accepted" in page.text
         ada = await browser()
@@ -26,12 +26,12 @@ async def test_malformed_credential_is_refused_with_error_page(credential):
 
 
 async def test_passkeys_are_limited_and_private_to_each_member():
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         ada, bo = await browser(), await browser(Role.MANAGER)
         owner, manager = await sign_ins.members.members("acme")
         (pages,) = {
             inspect.unwrap(operation.handler).__self__
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.name == "console_account"
         }

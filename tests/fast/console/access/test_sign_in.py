@@ -4,14 +4,14 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
+from tests.support.console.browsing import Browser, running_console
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
 
 async def test_setup_link_creates_first_owner_and_organization_only_once():
-    async with a_console() as (house, sign_ins, _):
-        browser, late = Browser(house.client()), Browser(house.client())
+    async with running_console() as (platform, sign_ins, _):
+        browser, late = Browser(platform.client()), Browser(platform.client())
         first, second = await sign_ins.link(""), await sign_ins.link("")
         await browser.open(f"/console/sign-in/{first}")
         assert "aria-invalid" in await browser.send({"organizer": "", "name": "Ada", "email": "not one"})
@@ -28,10 +28,10 @@ async def test_setup_link_creates_first_owner_and_organization_only_once():
 
 async def test_first_owner_can_adopt_an_existing_organizer():
     """Organizers without members exist after an upgrade from a version without a console."""
-    async with a_console() as (house, sign_ins, _):
-        await house.open_event(title="The old event")
-        house.organizer = house.client(await house.new_key("write", organizer="zoo"))
-        browser = Browser(house.client())
+    async with running_console() as (platform, sign_ins, _):
+        await platform.open_event(title="The old event")
+        platform.organizer = platform.client(await platform.new_key("write", organizer="zoo"))
+        browser = Browser(platform.client())
         page = await browser.open(f"/console/sign-in/{await sign_ins.link('')}")
         assert re.findall(r'name="existing" value="([^"]*)" ?(checked)?', page) == [
             ("acme", "checked"),
@@ -42,11 +42,11 @@ async def test_first_owner_can_adopt_an_existing_organizer():
 
 async def test_opening_a_link_signs_nobody_in():
     """Mail scanners open links: only the button signs in, and only once."""
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser()
         (member,) = await sign_ins.members.members("acme")
         token = await sign_ins.link(member.id)
-        first, second = Browser(house.client()), Browser(house.client())
+        first, second = Browser(platform.client()), Browser(platform.client())
         for visitor in (first, second):
             await visitor.open(f"/console/sign-in/{token}")
             assert "set-cookie" not in visitor.page.headers
@@ -57,10 +57,10 @@ async def test_opening_a_link_signs_nobody_in():
 
 async def test_cross_site_sign_in_is_refused():
     """Otherwise a victim could be signed in to an attacker's account and enter data there."""
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser()
         (member,) = await sign_ins.members.members("acme")
-        lured = Browser(house.client(**{"sec-fetch-site": "cross-site"}))
+        lured = Browser(platform.client(**{"sec-fetch-site": "cross-site"}))
         for path in (f"/{await sign_ins.link(member.id)}", "/passkey", ""):
             await lured.open(f"/console/sign-in{path}")
             await lured.send({"email": "owner@example.org", "credential": "{}"}, f"/console/sign-in{path}")
@@ -68,7 +68,7 @@ async def test_cross_site_sign_in_is_refused():
 
 
 async def test_session_cookie_is_invalid_after_sign_out():
-    async with a_console() as (_, _sign_ins, browser):
+    async with running_console() as (_, _sign_ins, browser):
         ada = await browser()
         cookies = dict(ada.client.cookies)
         await ada.open("/console/account")
@@ -79,10 +79,10 @@ async def test_session_cookie_is_invalid_after_sign_out():
 
 
 async def test_member_without_name_is_shown_by_email():
-    async with a_console() as (house, sign_ins, _):
+    async with running_console() as (platform, sign_ins, _):
         member = sign_ins.new_member("acme", Role.OWNER, Profile("", "owner@example.org"))
         await sign_ins.members.save(member)
-        owner = Browser(house.client())
+        owner = Browser(platform.client())
         await owner.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
         await owner.send({})
         await owner.open("/console/account")
@@ -90,15 +90,15 @@ async def test_member_without_name_is_shown_by_email():
 
 
 async def test_requested_page_opens_after_sign_in():
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser()
         (member,) = await sign_ins.members.members("acme")
-        event = await house.open_event()
+        event = await platform.open_event()
         for requested, opened in (
             (f"/console/events/{event}/people?q=ada&status=held", None),
             ("/console", None),
         ):
-            other = Browser(house.client())
+            other = Browser(platform.client())
             await other.open(requested)
             assert other.page.url.path == "/console/sign-in"
             await other.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
@@ -107,7 +107,7 @@ async def test_requested_page_opens_after_sign_in():
 
 
 async def test_same_site_form_input_survives_sign_out():
-    async with a_console() as (_, sign_ins, browser):
+    async with running_console() as (_, sign_ins, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         form = ada.hidden() | {"title": "Party & <more>", "begins": "2031-06-10T20:00"}
@@ -127,7 +127,7 @@ async def test_same_site_form_input_survives_sign_out():
 
 async def test_other_programs_cookies_sign_nobody_out():
     """Browsers send cookies with blanks and without a name, which Python's parser refuses (RFC 6265, 5.4)."""
-    async with a_console() as (_, _sign_ins, browser):
+    async with running_console() as (_, _sign_ins, browser):
         ada = await browser()
         session_cookies = "; ".join(f"{name}={value}" for name, value in ada.client.cookies.items())
         response = await ada.client.get(
@@ -137,7 +137,7 @@ async def test_other_programs_cookies_sign_nobody_out():
 
 
 async def test_form_with_wrong_csrf_token_is_refused():
-    async with a_console() as (_, _sign_ins, browser):
+    async with running_console() as (_, _sign_ins, browser):
         ada = await browser()
         response = await ada.client.post("/console/events/new", data={"title": "x", "csrf": "0" * 32})
         assert response.status_code == 403
@@ -147,19 +147,19 @@ async def test_form_with_wrong_csrf_token_is_refused():
     ("role", "may_write"), [(Role.OWNER, 1), (Role.MANAGER, 1), (Role.VIEWER, 0), (Role.DOOR, 0)]
 )
 async def test_roles_decide_what_a_member_may_change(role, may_write):
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         member = await browser(role)
         await member.open("/console/account")
         await member.send({"action": "close"}, f"/console/events/{event}")
         assert (member.page.status_code == 200) == bool(may_write)
-        status = (await house.organizer.get(f"/v1/events/{event}")).json()["status"]
+        status = (await platform.organizer.get(f"/v1/events/{event}")).json()["status"]
         assert status == ("closed" if may_write else "open")
 
 
 async def test_members_see_only_their_organizers_events():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         stranger = await browser(organizer="other")
         assert "Party" not in await stranger.open("/console")
         await stranger.open(f"/console/events/{event}")
@@ -167,7 +167,7 @@ async def test_members_see_only_their_organizers_events():
 
 
 async def test_only_owners_manage_the_team():
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         owner, manager = await browser(), await browser(Role.MANAGER)
         invitation = {"action": "invite", "name": "Bo", "email": "bo@example.org", "role": "door"}
         await manager.open("/console/team")
@@ -176,7 +176,7 @@ async def test_only_owners_manage_the_team():
         await owner.open("/console/team")
         text = await owner.send(invitation)
         link = text.partition("/console/sign-in/")[2][:43]
-        invited = Browser(house.client())
+        invited = Browser(platform.client())
         await invited.open(f"/console/sign-in/{link}")
         await invited.send({})
         assert invited.page.url.path == "/console"

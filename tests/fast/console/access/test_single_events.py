@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.access import Scope
@@ -13,7 +13,7 @@ from veltrix.ports.members import Role
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
-ABOUT_ALL = ("replayNotices", "releaseNotices")
+NEED_EVENT_FILTER = ("replayNotices", "releaseNotices")
 """Operations that a restricted member may call only when naming an event."""
 BODIES = {
     "replayNotices": {"statuses": ["dead"]},
@@ -22,16 +22,16 @@ BODIES = {
 }
 
 
-def operations(house):
+def authenticated_operations(platform):
     return [
         operation
-        for endpoint in house.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.endpoints
         for operation in endpoint.operations.values()
         if operation.scope is not None and not operation.page
     ]
 
 
-async def tried(house, sign_ins, role, operation, path_params, *events):
+async def problem_code(platform, sign_ins, role, operation, path_params, *events):
     """Call the operation as a member restricted to `events`, and return the problem code or None."""
 
     async def receive():
@@ -43,14 +43,14 @@ async def tried(house, sign_ins, role, operation, path_params, *events):
     path = operation.path.format_map(path_params)
     body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
     try:
-        api = MemberApi(house.service.app.paths, member, request)
+        api = MemberApi(platform.service.app.paths, member, request)
         await api.send(operation.method, path, b"" if body is None else json.dumps(body).encode())
     except Problem as problem:
         return problem.code
     return None
 
 
-class Places(dict):
+class PathParams(dict):
     """Path parameters that default to ids that do not exist."""
 
     def __missing__(self, name):
@@ -59,17 +59,22 @@ class Places(dict):
 
 async def test_restricted_member_cannot_reach_other_events():
     """Operations that span all events are refused unless they filter by event."""
-    async with a_console() as (house, sign_ins, _):
-        allowed, other = await house.open_event(), await house.open_event()
+    async with running_console() as (platform, sign_ins, _):
+        allowed, other = await platform.open_event(), await platform.open_event()
         refs = {
-            event: (await house.register(event)).json()["registration"]["id"] for event in (allowed, other)
+            event: (await platform.register(event)).json()["registration"]["id"] for event in (allowed, other)
         }
-        for operation in operations(house):
+        for operation in authenticated_operations(platform):
             if operation.scope is Scope.ADMIN:
                 continue
             codes = [
-                await tried(
-                    house, sign_ins, Role.MANAGER, operation, Places(event=event, ref=refs[event]), allowed
+                await problem_code(
+                    platform,
+                    sign_ins,
+                    Role.MANAGER,
+                    operation,
+                    PathParams(event=event, ref=refs[event]),
+                    allowed,
                 )
                 for event in (other, allowed)
             ]
@@ -81,5 +86,5 @@ async def test_restricted_member_cannot_reach_other_events():
                 assert codes[1] != "unknown_registration", operation.name
             else:
                 assert (codes[0] == "single_events_only") == (
-                    not operation.by_event or operation.name in ABOUT_ALL
+                    not operation.by_event or operation.name in NEED_EVENT_FILTER
                 ), operation.name

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console, link_in, mails
-from tests.support.house import until
+from tests.support.console.browsing import Browser, link_in, mails, running_console
+from tests.support.platform import until
 from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role
@@ -17,18 +17,18 @@ from veltrix.ports.members import Role
 GRACE = {"name": "Grace", "email": "grace@example.org", "role": "manager"}
 
 
-async def asked(house, browser, email):
+async def request_sign_in_link(platform, browser, email):
     """Request a sign-in link, wait for the mail, and return the resulting page."""
     await browser.open("/console/sign-in")
     text = await browser.send({"email": email})
-    await until(lambda: not sending(house))
+    await until(lambda: not pending_mail_tasks(platform))
     return text
 
 
-def sending(house):
+def pending_mail_tasks(platform):
     (welcome,) = {
         inspect.unwrap(operation.handler).__self__
-        for endpoint in house.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.endpoints
         for operation in endpoint.operations.values()
         if operation.name == "console_signInMail"
     }
@@ -41,16 +41,16 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
     A member of two teams chooses one. Neither address nor link is logged.
     """
     caplog.set_level("DEBUG")
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser()
         other = sign_ins.new_member("other", Role.VIEWER, Profile("Olga", "owner@example.org"))
         await sign_ins.members.save(other)
-        guest = Browser(house.client())
-        unknown = await asked(house, guest, "nobody@example.org")
-        assert mails(house) == []
-        known = await asked(house, guest, "Owner@Example.org")
+        guest = Browser(platform.client())
+        unknown = await request_sign_in_link(platform, guest, "nobody@example.org")
+        assert mails(platform) == []
+        known = await request_sign_in_link(platform, guest, "Owner@Example.org")
         assert known == unknown
-        ((recipient, mail),) = mails(house)
+        ((recipient, mail),) = mails(platform)
         assert (recipient, mail["from"]) == ("owner@example.org", "Acme <acme@example.org>")
         assert mail["content-language"] == "en"
         path = link_in(mail)
@@ -60,7 +60,7 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
         assert "acme (Owner)" in guest.page.text, "none was chosen"
         await guest.send({"member": other.id})
         assert "Olga" in guest.page.text
-        late = Browser(house.client())
+        late = Browser(platform.client())
         await late.open(path)
         assert late.page.status_code == 410
         log_text = " ".join(
@@ -72,12 +72,12 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
 
 async def test_a_link_from_an_owner_opens_only_their_own_team():
     """Owners choose the addresses of their members. That must not let them into somebody's other team."""
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser(Role.VIEWER)
         eve = await browser(organizer="evil")
         await eve.open("/console/team")
         text = await eve.send(GRACE | {"email": "viewer@example.org", "name": "Trap"})
-        guest = Browser(house.client())
+        guest = Browser(platform.client())
         opened = await guest.open("/console/sign-in/" + text.partition("/console/sign-in/")[2][:43])
         assert "acme" not in opened
         (target,) = await sign_ins.members.members("acme")
@@ -87,13 +87,13 @@ async def test_a_link_from_an_owner_opens_only_their_own_team():
 
 async def test_a_mail_goes_only_to_the_mailbox_that_asked():
     """ "straße" and "strasse" match in the member search, but may belong to different people."""
-    async with a_console() as (house, sign_ins, _):
+    async with running_console() as (platform, sign_ins, _):
         for organizer, email in (("acme", "strasse@example.org"), ("evil", "straße@example.org")):
             await sign_ins.members.save(sign_ins.new_member(organizer, Role.OWNER, Profile(organizer, email)))
         (first, second) = await sign_ins.members.by_address(sign_ins.address("strasse@example.org"))
-        guest = Browser(house.client())
-        await asked(house, guest, "straße@example.org")
-        ((recipient, mail),) = mails(house)
+        guest = Browser(platform.client())
+        await request_sign_in_link(platform, guest, "straße@example.org")
+        ((recipient, mail),) = mails(platform)
         assert recipient.startswith("straße@"), (first, second)
         text = await guest.open(link_in(mail))
         assert "acme" not in text
@@ -101,24 +101,24 @@ async def test_a_mail_goes_only_to_the_mailbox_that_asked():
 
 async def test_asking_for_links_is_limited_by_address_and_by_network():
     """The limits apply whether or not the address belongs to a member."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         await browser()
-        guest = Browser(house.client(**{"x-forwarded-for": "192.0.2.1"}))
+        guest = Browser(platform.client(**{"x-forwarded-for": "192.0.2.1"}))
         for email, limit in (("owner@example.org", 5), ("nobody@example.org", 5)):
             for _ in range(limit):
-                assert "a sign-in link is on its way" in await asked(house, guest, email)
-            await asked(house, guest, email)
+                assert "a sign-in link is on its way" in await request_sign_in_link(platform, guest, email)
+            await request_sign_in_link(platform, guest, email)
             assert guest.page.status_code == 429
             assert 0 < int(guest.page.headers["retry-after"]) <= limits.SIGN_IN_WINDOW_S
         for number in range(limits.SIGN_INS_PER_NETWORK):
-            await asked(house, guest, f"n{number}@example.org")
+            await request_sign_in_link(platform, guest, f"n{number}@example.org")
         assert guest.page.status_code == 429
-        assert len(mails(house)) == 5
+        assert len(mails(platform)) == 5
 
 
 async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
-    async with a_console() as (house, sign_ins, browser):
-        allowed, other = await house.open_event(title="Theirs"), await house.open_event(title="Other")
+    async with running_console() as (platform, sign_ins, browser):
+        allowed, other = await platform.open_event(title="Theirs"), await platform.open_event(title="Other")
         owner = await browser()
         await owner.open("/console/team")
         assert "aria-invalid" in await owner.send(GRACE | {"email": "not one"})
@@ -128,9 +128,9 @@ async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
         assert "grace@example.org" in await owner.send(GRACE | {f"event.{allowed}": "1"})
         await owner.open("/console/team/new")
         assert "Already in your team" in await owner.send(GRACE, "/console/team")
-        ((recipient, mail),) = mails(house)
+        ((recipient, mail),) = mails(platform)
         assert (recipient, mail["subject"]) == ("grace@example.org", "Invitation to the team of acme")
-        grace = Browser(house.client())
+        grace = Browser(platform.client())
         await grace.open(link_in(mail))
         text = await grace.send({})
         assert ("Theirs" in text, "Other" in text, "/console/team" in text) == (True, False, False)
@@ -154,14 +154,14 @@ async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
 
 @pytest.mark.parametrize("role", [Role.MANAGER, Role.VIEWER])
 async def test_members_of_a_single_event_can_open_its_pages(role):
-    async with a_console() as (house, sign_ins, browser):
-        event = await house.open_event()
-        person = (await house.register(event)).json()["registration"]["id"]
+    async with running_console() as (platform, sign_ins, browser):
+        event = await platform.open_event()
+        person = (await platform.register(event)).json()["registration"]["id"]
         member_browser = await browser(role)
         (member,) = await sign_ins.members.members("acme")
         pages = {
             operation.path
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.method == "GET" and operation.path.startswith("/console/events/{event}")
         }
@@ -177,12 +177,12 @@ async def test_members_of_a_single_event_can_open_its_pages(role):
 
 
 async def test_member_api_protects_last_owner_and_enforces_scope_and_limit():
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         await browser()
         (owner,) = await sign_ins.members.members("acme")
-        api = house.client(await house.new_key("admin"))
+        api = platform.client(await platform.new_key("admin"))
         path = f"/v1/members/{owner.id}"
-        writer = house.client(await house.new_key("write"))
+        writer = platform.client(await platform.new_key("write"))
         assert (await writer.post("/v1/members", json=GRACE)).status_code == 403
         for response in (await api.delete(path), await api.patch(path, json={"role": "door"})):
             assert response.json()["type"].endswith("last_owner")
@@ -197,12 +197,12 @@ async def test_member_api_protects_last_owner_and_enforces_scope_and_limit():
 
 
 async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
-    async with a_console() as (house, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, browser):
         ada = await browser()
         (member,) = await sign_ins.members.members("acme")
         others = []
         for agent in ("Mozilla/5.0 (iPhone) Version/18.0 Safari/604.1", "curl/8", "Firefox/140.0 (Windows)"):
-            others.append(Browser(house.client(**{"user-agent": agent})))
+            others.append(Browser(platform.client(**{"user-agent": agent})))
             await others[-1].open(f"/console/sign-in/{await sign_ins.link(member.id)}")
             await others[-1].send({})
         text = await ada.open("/console/account")
@@ -224,37 +224,37 @@ async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
 
 async def test_an_api_key_is_shown_once_and_revoked():
     """The new key works immediately. Another organizer's keys cannot be seen or revoked."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
-        foreign = (await house.new_key("read", organizer="other"))[3:35]
+        foreign = (await platform.new_key("read", organizer="other"))[3:35]
         await owner.open("/console/keys")
         assert "Choose at least one" in await owner.send({"label": "Website"})
         text = await owner.send({"label": "<b>Website", "read": "1"})
         assert "&lt;b&gt;Website" in text
         secret = text.partition('readonly value="')[2].partition('"')[0]
-        assert (await house.client(secret).get("/v1/events")).status_code == 200
+        assert (await platform.client(secret).get("/v1/events")).status_code == 200
         assert secret not in await owner.open("/console/keys")
         assert foreign not in owner.page.text
         for key, status in ((f"key_{foreign}", 404), (f"key_{secret[3:35]}", 200)):
             await owner.open("/console/keys")
             await owner.send({"action": "revoke", "key": key})
             assert owner.page.status_code == status
-        assert [stored_key.organizer for stored_key in await house.access.keys()] == ["acme", "other"]
+        assert [stored_key.organizer for stored_key in await platform.access.keys()] == ["acme", "other"]
 
 
 async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
     """The former owner may have kept a link, and could sign in as another member."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owners = [await browser() for _ in range(2)]
         first, second = [
-            member["id"] for member in (await house.organizer.get("/v1/members")).json()["items"]
+            member["id"] for member in (await platform.organizer.get("/v1/members")).json()["items"]
         ]
         await owners[0].open(f"/console/team/{second}")
         (path,) = set(re.findall(r"/console/sign-in/[\w-]{43}", await owners[0].send({"action": "link"})))
-        stranger = Browser(house.client())
+        stranger = Browser(platform.client())
         await stranger.open(path)
         assert stranger.page.status_code == 200
-        await house.organizer.patch(f"/v1/members/{first}", json={"role": "manager"})
+        await platform.organizer.patch(f"/v1/members/{first}", json={"role": "manager"})
         await stranger.send({})
         assert (stranger.page.status_code, stranger.page.url.path) == (410, path)
 
@@ -262,11 +262,11 @@ async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
 @pytest.mark.parametrize("language", ["en", "de", "fr"])
 async def test_an_invitation_has_the_name_of_the_organization(language):
     """The short name is only for URLs."""
-    async with a_console() as (house, _, browser):
-        await house.organizer.put("/v1/branding", json={"name": "River Club"})
+    async with running_console() as (platform, _, browser):
+        await platform.organizer.put("/v1/branding", json={"name": "River Club"})
         owner = await browser()
         await owner.open(f"/console/team?lang={language}")
         await owner.send(GRACE | {"lang": language})
-        ((_, mail),) = mails(house)
+        ((_, mail),) = mails(platform)
         assert mail["subject"].endswith(" River Club")
         assert "acme" not in mail.get_body(("plain",)).get_content()

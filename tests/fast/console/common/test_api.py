@@ -7,7 +7,7 @@ import asyncio
 import msgspec
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.sessions import Profile
 from veltrix.organizers.bulk.job_operations import JobOut, JobPage
@@ -17,18 +17,22 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
 
-def api_of_owner(house, sign_ins) -> MemberApi:
+def api_of_owner(platform, sign_ins) -> MemberApi:
     member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada"))
     request = HttpRequest(
         {"method": "GET", "path": "/", "headers": [], "query_string": b""}, asyncio.Event().wait, {}
     )
-    return MemberApi(house.service.app.paths, member, request)
+    return MemberApi(platform.service.app.paths, member, request)
 
 
 async def test_responses_are_decoded_into_their_types():
     """Query, body, Idempotency-Key and headers reach the operation."""
-    async with a_console() as (house, sign_ins, _):
-        api, event, other = api_of_owner(house, sign_ins), await house.open_event(), await house.open_event()
+    async with running_console() as (platform, sign_ins, _):
+        api, event, other = (
+            api_of_owner(platform, sign_ins),
+            await platform.open_event(),
+            await platform.open_event(),
+        )
         path = f"/v1/events/{event}"
         job = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")
         repeated = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")
@@ -44,17 +48,17 @@ async def test_responses_are_decoded_into_their_types():
 
 
 async def test_a_wrong_response_type_is_an_error():
-    async with a_console() as (house, sign_ins, _):
+    async with running_console() as (platform, sign_ins, _):
         with pytest.raises(msgspec.ValidationError):
-            await api_of_owner(house, sign_ins).read(JobOut, "/v1/jobs")
+            await api_of_owner(platform, sign_ins).read(JobOut, "/v1/jobs")
 
 
 async def test_every_response_type_can_be_decoded():
     """msgspec encodes unions that it cannot decode; no operation answers with one."""
-    async with a_console() as (house, _, _):
+    async with running_console() as (platform, _, _):
         shapes = [
             shape
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             for shape in operation.answers.values()
             if shape is not None and shape.type is not None

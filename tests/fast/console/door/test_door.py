@@ -5,18 +5,18 @@ A "door" is a device that checks people in at one event.
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.console.door import a_phone
-from tests.support.house import person
+from tests.support.console.browsing import Browser, running_console
+from tests.support.console.door import sign_in_phone
+from tests.support.platform import person
 from veltrix.domain.credentials import ticket_url
 from veltrix.ports.members import Role
 
 
 async def test_door_staff_check_tickets_in_and_undo_it():
     """Codes may be typed in lower case and with spaces."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
         helper = await browser(Role.DOOR)
         path = f"/console/events/{event}/door"
         assert 'href="/console/events/' + event + '/people"' not in await helper.open(path)
@@ -35,9 +35,9 @@ async def test_door_staff_check_tickets_in_and_undo_it():
 
 
 async def test_check_in_by_code_shows_amount_due():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(payment={"at_door": True})
-        registration = (await house.register(event)).json()["registration"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(payment={"at_door": True})
+        registration = (await platform.register(event)).json()["registration"]
         scan, path = {"ticket": registration["seats"][0]["ticket"]}, f"/console/events/{event}/door"
         for role in (Role.DOOR, Role.OWNER):
             member = await browser(role)
@@ -50,16 +50,16 @@ async def test_check_in_by_code_shows_amount_due():
 
 async def test_two_day_event_offers_a_check_in_list_per_day():
     """Otherwise tickets would be refused on the second day. An overnight event counts as one day."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
-        night = await house.open_event(starts_at="2031-05-01T20:00", ends_at="2031-05-02T03:00")
+        night = await platform.open_event(starts_at="2031-05-01T20:00", ends_at="2031-05-02T03:00")
         assert "Check in each day" not in await owner.open(f"/console/events/{night}/door")
-        event = await house.open_event(ends_at="2031-05-02T17:00")
+        event = await platform.open_event(ends_at="2031-05-02T17:00")
         assert "Check in each day" in await owner.open(f"/console/events/{event}/door")
         assert "Check in each day" not in await owner.send(
             {"action": "days"}, f"/console/events/{event}/doors"
         )
-        phone, _ = await a_phone(house, browser, event)
+        phone, _ = await sign_in_phone(platform, browser, event)
         lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
         assert [entry["title"] for entry in lists] == ["Thu 1\xa0May 2031, 10:00", "Fri 2\xa0May 2031, 10:00"]
         assert [(entry["opens_at"][:13], entry["closes_at"][:13]) for entry in lists] == [
@@ -69,8 +69,8 @@ async def test_two_day_event_offers_a_check_in_list_per_day():
 
 
 async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(), await browser()
         await owner.open(f"/console/events/{event}/door?show=lists")
         page = await owner.send({"title": "Lunch", "times": "often"}, f"/console/events/{event}/doors")
         assert 'id="times-error"' in page and 'value="Lunch"' in page
@@ -78,8 +78,8 @@ async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
 
 
 async def test_door_staff_see_no_list_of_people():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         helper = await browser(Role.DOOR)
         await helper.open(f"/console/events/{event}/people")
         assert helper.page.status_code == 403
@@ -87,10 +87,10 @@ async def test_door_staff_see_no_list_of_people():
 
 
 async def test_change_log_names_the_helper_who_scanned():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        registration = (await house.register(event)).json()["registration"]
-        phone, _ = await a_phone(house, browser, event, "Tom")
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        registration = (await platform.register(event)).json()["registration"]
+        phone, _ = await sign_in_phone(platform, browser, event, "Tom")
         scan = {
             "seat": 1,
             "holder": 1,
@@ -106,10 +106,10 @@ async def test_change_log_names_the_helper_who_scanned():
 
 async def test_duplicate_offline_check_in_is_reported_once():
     """The scan time, not the upload order, determines who was first."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        registration = (await house.register(event)).json()["registration"]
-        phones = [(await a_phone(house, browser, event, name))[0] for name in ("Tom", "Ute")]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        registration = (await platform.register(event)).json()["registration"]
+        phones = [(await sign_in_phone(platform, browser, event, name))[0] for name in ("Tom", "Ute")]
         scan = {"seat": 1, "holder": 1, "registration": registration["id"], "offline": True}
         results = []
         for number, phone in enumerate([*phones, phones[1]]):
@@ -118,7 +118,7 @@ async def test_duplicate_offline_check_in_is_reported_once():
             response = await phone.post(f"/door/{event}/scans", json={"scans": [sent]})
             results.append(response.json()["results"][0]["result"])
         assert results == ["in", "used", "used"]
-        (conflict,) = (await house.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"]
+        (conflict,) = (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"]
         assert (conflict["name"], conflict["by"], conflict["first_by"]) == ("Ada", "Tom", "Ute")
         assert conflict["first_at"] < conflict["at"]
         owner = await browser()
@@ -127,11 +127,11 @@ async def test_duplicate_offline_check_in_is_reported_once():
 
 async def test_phone_is_limited_to_its_event_and_lists():
     """Other lists and events, requests of other sites, and locked-out phones are refused."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         lists = [{"key": "day-1"}, {"key": "day-2"}]
-        event, other = await house.open_event(check_in_lists=lists), await house.open_event()
-        code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
-        phone, link = await a_phone(house, browser, event, lists=["day-1"])
+        event, other = await platform.open_event(check_in_lists=lists), await platform.open_event()
+        code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
+        phone, link = await sign_in_phone(platform, browser, event, lists=["day-1"])
 
         async def post_scan(key, number, **headers):
             scan = {"scan_id": str(number), "ticket": code, "list": key, "scanned_at": "2026-01-01T10:00:00Z"}
@@ -143,91 +143,91 @@ async def test_phone_is_limited_to_its_event_and_lists():
         assert results == ["not_on_list", "in", "not_on_list"]
         assert (await post_scan("day-1", 4, **{"x-door": "guessed"})).status_code == 403
         assert (await phone.get(f"/door/{other}/tickets")).status_code == 401
-        await house.organizer.delete(f"/v1/events/{event}/doors/{link['id']}")
+        await platform.organizer.delete(f"/v1/events/{event}/doors/{link['id']}")
         revoked = await phone.get(f"/door/{event}/tickets")
         assert (revoked.status_code, revoked.headers["x-door"]) == (401, "closed")
 
 
 async def test_a_ticket_link_shows_only_event_and_ticket():
     """People post photos of their tickets. For a helper the same link opens the check-in page."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
         path = ticket_url("http://house", event, code).removeprefix("HTTP://HOUSE")
-        page = (await house.public.get(path)).text
+        page = (await platform.public.get(path)).text
         assert ("Party" in page, code in page, "Ada" in page) == (True, True, False)
         forged = code[:-1] + ("A" if code[-1] != "A" else "Q")
-        assert (await house.public.get(path.replace(code, forged))).status_code == 422
-        phone, _ = await a_phone(house, browser, event)
+        assert (await platform.public.get(path.replace(code, forged))).status_code == 422
+        phone, _ = await sign_in_phone(platform, browser, event)
         assert (await phone.get(path)).headers["location"] == f"/door/{event}#{code}"
 
 
 async def test_a_member_checks_people_in_under_their_name():
     """Opening the check-in page repeatedly in one browser registers only one device."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         helper = await browser(Role.DOOR)
         for _ in range(2):
             await helper.open(f"/console/events/{event}/door")
             assert "data-door" in await helper.send({}, f"/console/events/{event}/door/here")
-        doors = (await house.organizer.get(f"/v1/events/{event}/doors")).json()
+        doors = (await platform.organizer.get(f"/v1/events/{event}/doors")).json()
         assert [device["name"] for device in doors["devices"]] == ["The door"]
 
 
-async def sign_out(house, member, member_id):
+async def sign_out(platform, member, member_id):
     await member.open("/console")
     await member.open("/console/account")
     await member.send({}, "/console/sign-out")
 
 
-def changed(role, events=()):
-    async def change(house, member, member_id):
-        body = {"role": role, "events": [await house.open_event() for _ in events]}
-        assert (await house.organizer.patch(f"/v1/members/{member_id}", json=body)).status_code == 200
+def change_role(role, events=()):
+    async def change(platform, member, member_id):
+        body = {"role": role, "events": [await platform.open_event() for _ in events]}
+        assert (await platform.organizer.patch(f"/v1/members/{member_id}", json=body)).status_code == 200
 
     return change
 
 
-async def remove(house, member, member_id):
-    assert (await house.organizer.delete(f"/v1/members/{member_id}")).status_code == 204
+async def remove_member(platform, member, member_id):
+    assert (await platform.organizer.delete(f"/v1/members/{member_id}")).status_code == 204
 
 
 @pytest.mark.parametrize(
     ("action", "is_revoked"),
     [
         (sign_out, True),
-        (remove, True),
-        (changed("viewer"), True),
-        (changed("manager", ["another"]), True),
-        (changed("door"), False),
+        (remove_member, True),
+        (change_role("viewer"), True),
+        (change_role("manager", ["another"]), True),
+        (change_role("door"), False),
     ],
 )
 async def test_members_check_in_device_is_revoked_with_their_rights(action, is_revoked):
     """Helper links that the member created stay valid. Owners see who created them and can revoke them."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         owner, member = await browser(), await browser(Role.MANAGER)
         member_id = next(
             row["id"]
-            for row in (await house.organizer.get("/v1/members")).json()["items"]
+            for row in (await platform.organizer.get("/v1/members")).json()["items"]
             if row["role"] == "manager"
         )
         await member.open(f"/console/events/{event}/door")
         await member.send({"action": "link", "label": "Back door"}, f"/console/events/{event}/doors")
         await member.send({}, f"/console/events/{event}/door/here")
-        (link,) = (await house.organizer.get("/v1/doors")).json()["items"]
-        helper = Browser(house.client())
+        (link,) = (await platform.organizer.get("/v1/doors")).json()["items"]
+        helper = Browser(platform.client())
         await helper.open(link["url"][link["url"].index("/door/") :])
         await helper.send({"name": "Tom"})
         tickets = f"/door/{event}/tickets"
         assert [(await user.client.get(tickets)).status_code for user in (member, helper)] == [200, 200]
-        await action(house, member, member_id)
+        await action(platform, member, member_id)
         response = await member.client.get(tickets)
         assert (response.status_code, response.headers.get("x-door")) == (
             (401, "closed") if is_revoked else (200, None)
         )
         assert (await helper.client.get(tickets)).status_code == 200
-        devices = (await house.organizer.get(f"/v1/events/{event}/doors")).json()["devices"]
+        devices = (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["devices"]
         assert {device["name"]: device["revoked"] for device in devices} == {
             "Tom": False,
             "The manager": is_revoked,
@@ -245,28 +245,28 @@ async def test_check_in_device_from_previous_release_keeps_working():
 
     Once reopened, they end with the member's session.
     """
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(), await browser(Role.DOOR)
-        access = house.service.features.door_access
-        entry = await house.service.base.event_cache.find(event)
-        secret = await access.create_device(entry, "The door", "", house.clock.now_ms() + 3_600_000, [])
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(), await browser(Role.DOOR)
+        access = platform.service.features.door_access
+        entry = await platform.service.base.event_cache.find(event)
+        secret = await access.create_device(entry, "The door", "", platform.clock.now_ms() + 3_600_000, [])
         member.client.cookies.set(f"veltrix_door_{event[-12:]}", secret, path="/")
         assert (await member.client.get(f"/door/{event}/tickets")).status_code == 200
         await member.open(f"/console/events/{event}/door")
         await member.send({}, f"/console/events/{event}/door/here")
-        (device,) = (await house.organizer.get(f"/v1/events/{event}/doors")).json()["devices"]
+        (device,) = (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["devices"]
         assert not device["revoked"]
-        await sign_out(house, member, "")
+        await sign_out(platform, member, "")
         assert (await member.client.get(f"/door/{event}/tickets")).status_code == 401
 
 
 async def test_helpers_find_people_by_their_address():
     """Only the contact is searched, not form answers or other addresses."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        registration = (await house.register(event)).json()["registration"]
-        await house.register(event, person("Eve"))
-        phone, _ = await a_phone(house, browser, event)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        registration = (await platform.register(event)).json()["registration"]
+        await platform.register(event, person("Eve"))
+        phone, _ = await sign_in_phone(platform, browser, event)
 
         async def search(text):
             response = await phone.post(f"/door/{event}/find", json={"text": text})
@@ -276,10 +276,10 @@ async def test_helpers_find_people_by_their_address():
         assert await search("ada@EXAMPLE") == [registration["id"]]
         assert len(await search("example.org")) == 2
         seats = [{"category": "std"}, {"category": "std", "attendee": {"name": "Léa Martin"}}]
-        party = (await house.register(event, person("Jonas") | {"seats": seats})).json()
+        party = (await platform.register(event, person("Jonas") | {"seats": seats})).json()
         number = party["registration"]["seats"][0]["number"]
         link = f"/v1/registrations/{party['link']}"
-        assert (await house.public.post(f"{link}/cancel", json={"seat": number})).is_success
+        assert (await platform.public.post(f"{link}/cancel", json={"seat": number})).is_success
         response = (await phone.post(f"/door/{event}/find", json={"text": "jonas"})).json()
         assert response == {
             "registrations": [party["registration"]["id"]],
@@ -289,17 +289,19 @@ async def test_helpers_find_people_by_their_address():
 
 
 async def test_todays_check_in_list_is_preselected():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         lists = [{"key": "past", "closes_at": "2020-01-01T00:00:00Z"}, {"key": "today"}]
-        event = await house.open_event(check_in_lists=lists)
+        event = await platform.open_event(check_in_lists=lists)
         page = await (await browser()).open(f"/console/events/{event}/door?show=ticket")
         assert '<option value="today" selected>' in page
 
 
 async def test_console_hides_id_of_api_key_that_created_a_link():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(), await browser()
-        link = (await house.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})).json()
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(), await browser()
+        link = (
+            await platform.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})
+        ).json()
         assert link["made_by"].startswith("key_")
         for path in "/console/team", f"/console/events/{event}/door":
             page = await owner.open(path)
@@ -309,10 +311,10 @@ async def test_console_hides_id_of_api_key_that_created_a_link():
 
 async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():
     """Staff are not told that a payment would make the ticket valid."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        order = (await house.register(event)).json()["registration"]
-        assert (await house.organizer.post(f"/v1/registrations/{order['id']}/cancel", json={})).is_success
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        order = (await platform.register(event)).json()["registration"]
+        assert (await platform.organizer.post(f"/v1/registrations/{order['id']}/cancel", json={})).is_success
         helper = await browser(Role.DOOR)
         await helper.open(f"/console/events/{event}/door")
         text = await helper.send({"ticket": order["seats"][0]["ticket"]})

@@ -7,10 +7,10 @@ import re
 import zxingcpp
 from PIL import Image
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.console.door import a_phone
-from tests.support.console.door_payments import MANY, payment_of
-from tests.support.house import person, strong_key
+from tests.support.console.browsing import Browser, running_console
+from tests.support.console.door import sign_in_phone
+from tests.support.console.door_payments import TWENTY_SEATS, payment_of
+from tests.support.platform import person, strong_key
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.order_page import sums
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -19,10 +19,10 @@ NOW = "2026-01-01T10:00:00Z"
 
 
 async def test_cash_payment_is_idempotent_confirms_hold_and_can_be_undone():
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
-        order = (await house.register(event)).json()["registration"]
-        phone, _ = await a_phone(house, sign_in, event)
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(payment={"transfer": ACCOUNT}, **TWENTY_SEATS)
+        order = (await platform.register(event)).json()["registration"]
+        phone, _ = await sign_in_phone(platform, sign_in, event)
 
         async def record_cash(number, **overrides):
             cash = {
@@ -34,30 +34,30 @@ async def test_cash_payment_is_idempotent_confirms_hold_and_can_be_undone():
             response = await phone.post(f"/door/{event}/scans", json={"scans": [cash | overrides]})
             return response.json()["results"][0]["result"]
 
-        assert await payment_of(house, order["id"]) == ("held", 0, 2500)
+        assert await payment_of(platform, order["id"]) == ("held", 0, 2500)
         assert [await record_cash(1), await record_cash(1)] == ["paid", "paid"]
-        assert await payment_of(house, order["id"]) == ("confirmed", 2500, 0)
+        assert await payment_of(platform, order["id"]) == ("confirmed", 2500, 0)
         assert await record_cash(2) == "no_payment", "nothing is owed"
         assert await record_cash(3, undo=True) == "unpaid"
-        assert await payment_of(house, order["id"]) == ("confirmed", 0, 2500)
+        assert await payment_of(platform, order["id"]) == ("confirmed", 0, 2500)
         assert await record_cash(3, undo=True) == "unpaid", "a retry after a lost response"
         assert await record_cash(30, undo=True) == "no_cash", "another helper was faster"
         # What was taken without a network is in the cash box, whatever happened meanwhile.
         assert [await record_cash(4), await record_cash(4, offline=True)] == ["paid", "paid"], (
             "a retry after a lost response"
         )
-        assert await payment_of(house, order["id"]) == ("confirmed", 2500, 0)
+        assert await payment_of(platform, order["id"]) == ("confirmed", 2500, 0)
         assert await record_cash(5, offline=True) == "paid"
-        assert await payment_of(house, order["id"]) == ("confirmed", 5000, -2500)
+        assert await payment_of(platform, order["id"]) == ("confirmed", 5000, -2500)
 
 
 async def test_organizer_undoes_cash_recorded_for_wrong_person():
     """The buyer then owes the money again. A helper cannot undo cash after a later bank transfer."""
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
-        order = (await house.register(event, person("Mia"))).json()
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(payment={"transfer": ACCOUNT}, **TWENTY_SEATS)
+        order = (await platform.register(event, person("Mia"))).json()
         registration = order["registration"]["id"]
-        phone, _ = await a_phone(house, sign_in, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
 
         async def record_cash(number, **overrides):
             cash = {
@@ -73,26 +73,26 @@ async def test_organizer_undoes_cash_recorded_for_wrong_person():
         owner, page = await sign_in(), f"/console/events/{event}/people/{registration}"
         assert "Undo payment of €25" in await owner.open(page)
         text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
-        assert owner.asked.startswith("Undo the payment of €25 by Mia? 1 person gets an e-mail.")
+        assert owner.confirmation.startswith("Undo the payment of €25 by Mia? 1 person gets an e-mail.")
         assert "Undo payment" not in text
-        assert await payment_of(house, registration) == ("confirmed", 0, 2500)
-        page = (await house.public.get(f"/r/{order['link']}?lang=en")).text
+        assert await payment_of(platform, registration) == ("confirmed", 0, 2500)
+        page = (await platform.public.get(f"/r/{order['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}
         assert await record_cash(2) == "paid"
         transfer = {"amount_minor": 2500, "source": "transfer"}
-        await house.organizer.post(f"/v1/registrations/{registration}/payments", json=transfer)
+        await platform.organizer.post(f"/v1/registrations/{registration}/payments", json=transfer)
         assert await record_cash(3, undo=True) == "no_cash"
 
 
 async def test_disabling_cash_blocks_cash_payments_and_sales():
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(payment={"at_door": True}, **MANY)
-        order = (await house.register(event)).json()["registration"]
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
+        order = (await platform.register(event)).json()["registration"]
         owner = await sign_in()
         await owner.open(f"/console/events/{event}/settings/cash")
         assert re.search(r'name="cash_at_door"[^>]*checked', owner.page.text)
         assert "No cash at the door" in await owner.send({})
-        phone, _ = await a_phone(house, sign_in, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         assert (await phone.get(f"/door/{event}/settings")).json()["cash"] is False
         cash = {"scan_id": "1", "scanned_at": NOW, "registration": order["id"], "cash_minor": 2500}
         response = await phone.post(f"/door/{event}/scans", json={"scans": [cash]})
@@ -108,17 +108,19 @@ async def test_disabling_cash_blocks_cash_payments_and_sales():
 async def test_a_guest_pays_by_phone_at_the_door():
     """The QR code leads to a page that shows the amount due, but no name or order link."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, sign_in):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
-        order = (await house.register(event, person("Adalind", payment="at_door"))).json()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}, "at_door": True}, **TWENTY_SEATS)
+        order = (await platform.register(event, person("Adalind", payment="at_door"))).json()
         registration = order["registration"]["id"]
-        phone, _ = await a_phone(house, sign_in, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         picture = await phone.get(f"/door/{event}/payers/{registration}")
         assert picture.headers["content-type"] == "image/svg+xml"
-        path = _read(picture.text).removeprefix("http://house")
-        guest = house.client()
+        path = _decode_qr_svg(picture.text).removeprefix("http://house")
+        guest = platform.client()
         page = (await guest.get(path)).text
         assert "Pay €25 now" in page
         sent = await guest.post(path, data={"key": strong_key()})
@@ -130,7 +132,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
         provider.pay(opened.opening.id)
         response = await guest.get(return_path, follow_redirects=True)
         assert "Show this at the door" in response.text
-        assert await payment_of(house, registration) == ("confirmed", 2500, 0)
+        assert await payment_of(platform, registration) == ("confirmed", 2500, 0)
         for text in (page, sent.text, response.text):
             assert "adalind" not in text.lower()
             assert order["link"] not in text
@@ -138,20 +140,20 @@ async def test_a_guest_pays_by_phone_at_the_door():
 
 
 async def test_online_payment_is_not_offered_for_real_ticket_in_test_mode():
-    async with a_console() as (house, _, sign_in):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
-        link = (await house.register(event, person(payment="at_door"))).json()["link"]
-        phone, _ = await a_phone(house, sign_in, event)
+    async with running_console() as (platform, _, sign_in):
+        await platform.adopted()
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(payment={"online": {}, "at_door": True}, **TWENTY_SEATS)
+        link = (await platform.register(event, person(payment="at_door"))).json()["link"]
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         settings = (await phone.get(f"/door/{event}/settings")).json()
         assert (settings["cash"], settings["online"]) == (True, False)
         for path in (f"/r/{link}", f"/r/{link}/tickets"):
-            page = (await house.public.get(path)).text
+            page = (await platform.public.get(path)).text
             assert ("€25 to pay" in page, "Pay now" in page, f"/r/{link}/pay" in page) == (True, False, False)
 
 
-def _read(svg):
+def _decode_qr_svg(svg):
     side = int(re.search(r'viewBox="0 0 (\d+)', svg)[1])
     picture = Image.new("L", (side, side), 255)
     x = y = 0.0
@@ -177,9 +179,9 @@ async def test_the_door_does_not_offer_an_early_price_that_is_over():
             "after": "early",
         },
     ]
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(categories=steps, payment={"at_door": True})
-        phone, _ = await a_phone(house, sign_in, event)
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(categories=steps, payment={"at_door": True})
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         page = await phone.get(f"/door/{event}/box-office")
         assert re.findall(r'name="n\.(\w+)"', page.text) == ["std"]
         settings = (await phone.get(f"/door/{event}/settings")).json()
@@ -192,9 +194,9 @@ async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
         {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
     ]
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(pools=pools, categories=steps, payment={"at_door": True})
-        phone, _ = await a_phone(house, sign_in, event)
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(pools=pools, categories=steps, payment={"at_door": True})
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         seats = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
         assert [seat["price_minor"] for seat in seats] == [1500, 2000, 2000]
         sale = {"category": "early", "count": 3, "scan_id": "1", "steps": [seat["key"] for seat in seats]}

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.console.door import a_phone
-from tests.support.console.door_payments import MANY, payment_of
+from tests.support.console.browsing import Browser, running_console
+from tests.support.console.door import sign_in_phone
+from tests.support.console.door_payments import TWENTY_SEATS, payment_of
 
 DAYS = {"starts_at": "2031-04-04T10:00", "ends_at": "2031-04-04T22:00", "rule": "FREQ=DAILY;COUNT=3"}
 
@@ -17,8 +17,8 @@ def ticket(key, **overrides):
 
 class Cashier(Browser):
     @classmethod
-    async def join(cls, house, event, **link):
-        cashier = cls((await a_phone(house, None, event, **link))[0])
+    async def join(cls, platform, event, **link):
+        cashier = cls((await sign_in_phone(platform, None, event, **link))[0])
         cashier.path = f"/door/{event}/box-office"
         return cashier
 
@@ -43,19 +43,19 @@ class Cashier(Browser):
         return await self.post("/refund", {"ticket": code, "action": "refund"})
 
 
-async def a_box_office(house, **settings):
-    await house.adopted()
-    event = await house.open_event(payment={"at_door": True}, **(MANY | settings))
-    return event, await Cashier.join(house, event)
+async def open_box_office(platform, **settings):
+    await platform.adopted()
+    event = await platform.open_event(payment={"at_door": True}, **(TWENTY_SEATS | settings))
+    return event, await Cashier.join(platform, event)
 
 
 @pytest.mark.parametrize("may_sell", [False, True])
 @pytest.mark.parametrize("may_refund", [False, True])
 async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refund):
     """Releasing a reservation counts as selling, and reversing another device's payment as refunding."""
-    async with a_console() as (house, _, _):
-        event, main = await a_box_office(house)
-        helper = await Cashier.join(house, event, may_sell=may_sell, may_refund=may_refund)
+    async with running_console() as (platform, _, _):
+        event, main = await open_box_office(platform)
+        helper = await Cashier.join(platform, event, may_sell=may_sell, may_refund=may_refund)
         assert bool(await helper.offers()) == bool(await helper.sell("std")) == may_sell
         walk_in = await helper.client.post(f"/door/{event}/sales", json={"category": "std", "scan_id": "1"})
         assert (walk_in.json()["result"] == "in") == may_sell
@@ -71,8 +71,8 @@ async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refun
 
 
 async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
-    async with a_console() as (house, _, sign_in):
-        event, staff = await house.open_event(), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        event, staff = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}/door"
         for ticked in {}, {"may_sell": "1"}:
             assert "checked" not in await staff.open(f"{path}?show=link")
@@ -86,14 +86,16 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
     categories = [ticket("std"), ticket("child"), ticket("clay", addon_to=["std"], pools=["clay"])]
     pools = [{"key": key, "capacity": 9} for key in ("main", "clay")]
     lists = [{"key": "main"}, {"key": "room", "categories": ["clay"]}]
-    async with a_console() as (house, _, _):
-        event, main = await a_box_office(house, pools=pools, categories=categories, check_in_lists=lists)
-        helper = await Cashier.join(house, event, lists=["room"])
+    async with running_console() as (platform, _, _):
+        event, main = await open_box_office(
+            platform, pools=pools, categories=categories, check_in_lists=lists
+        )
+        helper = await Cashier.join(platform, event, lists=["room"])
         assert await helper.offers() == ["std", "clay"]
         assert not await helper.sell("std")
         sale, code = await main.sell("std")
         assert not await helper.refund(code)
-        assert await payment_of(house, sale) == ("confirmed", 2500, 0)
+        assert await payment_of(platform, sale) == ("confirmed", 2500, 0)
         reservation, _ = await main.sell("std", action="reserve")
         assert not await helper.post(f"/sales/{reservation}", {"action": "undo"})
         assert await helper.refund((await helper.sell("std", "clay"))[1])
@@ -104,17 +106,17 @@ async def test_a_days_link_sells_that_day_until_it_is_cancelled_and_then_refunds
     """No route of the door sells a cancelled day."""
     categories = [ticket("fri", days=["day-1"]), ticket("sat", days=["day-2"]), ticket("all")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": "2031-04-06T22:00", "days": DAYS}
-    async with a_console() as (house, _, _):
-        event, main = await a_box_office(house, categories=categories, **times)
-        helper = await Cashier.join(house, event, lists=["day-2"])
+    async with running_console() as (platform, _, _):
+        event, main = await open_box_office(platform, categories=categories, **times)
+        helper = await Cashier.join(platform, event, lists=["day-2"])
         assert await helper.offers() == ["sat", "all"]
         (_, friday), (_, saturday) = await main.sell("fri"), await helper.sell("sat")
         (
-            await house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
+            await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
         ).raise_for_status()
         assert await main.offers() == ["fri", "all"]
         assert not await main.sell("fri", "sat")
-        door = house.client(await house.new_key("door"))
+        door = platform.client(await platform.new_key("door"))
         walk_in = await door.post(f"/v1/events/{event}/walk-ins", json={"category": "sat", "scan_id": "1"})
         assert walk_in.json()["type"].endswith("category_not_on_sale")
         assert (await helper.refund(friday), await helper.refund(saturday)) == (False, True)
@@ -128,8 +130,8 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
     Rules version 12 also sells withdrawn types.
     """
     categories = [ticket("std"), ticket("dinner"), ticket("presale", closes_at="2020-01-01T00:00:00Z")]
-    async with a_console(rules_version=rules) as (house, _, sign_in):
-        (event, main), staff = await a_box_office(house, categories=categories), await sign_in()
+    async with running_console(rules_version=rules) as (platform, _, sign_in):
+        (event, main), staff = await open_box_office(platform, categories=categories), await sign_in()
         for key, action, is_sold in (
             ("dinner", "off", rules == 12),
             ("std", "off", rules == 12),
@@ -150,9 +152,9 @@ async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["class"]}
     programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": DAYS["ends_at"]}
-    async with a_console() as (house, _, _):
-        event, main = await a_box_office(house, categories=categories, programme=programme, **times)
-        helper = await Cashier.join(house, event, lists=["fiddle"])
+    async with running_console() as (platform, _, _):
+        event, main = await open_box_office(platform, categories=categories, programme=programme, **times)
+        helper = await Cashier.join(platform, event, lists=["fiddle"])
         assert await helper.offers() == ["std", "class"]
         for slot, is_allowed in ("fiddle/1", True), ("harp/1", False):
             sale = {"n.std": "1", "n.class": "1", "slot.class": slot, "action": "at_door"}

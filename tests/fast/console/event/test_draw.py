@@ -12,10 +12,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
-from tests.support.house import EVENT, QUICK
 from tests.support.planning import CALIBRATION
+from tests.support.platform import EVENT, QUICK
 from veltrix.domain.draws.protocol import short_entry
 from veltrix.encoding.wire import rfc3339
 from veltrix.planning.store import save_calibration
@@ -23,65 +23,68 @@ from veltrix.ports.members import Role
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
 
-def words_of(page):
+def page_text(page):
     return " ".join(unescape(re.sub(r"<[^>]+>", " ", page)).split())
 
 
-async def event_of(house, event):
-    return (await house.organizer.get(f"/v1/events/{event}")).json()
+async def event_of(platform, event):
+    return (await platform.organizer.get(f"/v1/events/{event}")).json()
 
 
-async def in_hours(house, event, hours):
+async def in_hours(platform, event, hours):
     """Return a future time as form input in the event's time zone, and in epoch milliseconds."""
-    zone = ZoneInfo((await event_of(house, event))["time_zone"])
-    time = datetime.fromtimestamp(house.clock.now_ms() // 60_000 * 60, zone) + timedelta(hours=hours)
+    zone = ZoneInfo((await event_of(platform, event))["time_zone"])
+    time = datetime.fromtimestamp(platform.clock.now_ms() // 60_000 * 60, zone) + timedelta(hours=hours)
     return f"{time:%Y-%m-%dT%H:%M}", round(time.timestamp() * 1000)
 
 
 async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_first_entry():
     """The closing time is in the event's time zone. Other pages do not mention draws until one is set."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event, ada = await house.open_event(time_zone="Asia/Tokyo"), await browser()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event, ada = await platform.open_event(time_zone="Asia/Tokyo"), await browser()
         base = f"/console/events/{event}"
         for page in "", "/settings", "/people?open=filters", "/reports", "/copy":
-            assert "draw" not in words_of(await ada.open(base + page)).lower()
+            assert "draw" not in page_text(await ada.open(base + page)).lower()
         assert "In order of arrival" in await ada.open(f"{base}/settings/advanced")
         assert "the draw is weaker" in await ada.open(f"{base}/settings/draw")
         for wrong in "", "2001-01-01T10:00", "2999-01-01T10:00", "soon":
             page = await ada.send({"draw": "1", "draw_closes": wrong, "draw_beacon": "1"})
             assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', page), wrong
-        typed, closes_ms = await in_hours(house, event, 2)
+        typed, closes_ms = await in_hours(platform, event, 2)
         assert "Draw on" in await ada.send({"draw": "1", "draw_closes": typed, "draw_beacon": "1"})
-        draw = (await house.ledger.event(event)).event.spec.draw
+        draw = (await platform.ledger.event(event)).event.spec.draw
         assert (draw.closes_ms, draw.beacon) == (closes_ms, True)
         await ada.open(f"{base}/settings/draw")
         assert "without the public beacon" in await ada.send({"draw": "1", "draw_beacon": ""})
         await ada.open(f"{base}/settings/draw")
         await ada.send({"draw": "", "draw_beacon": "1"})
-        assert (await event_of(house, event))["draw"] is None
+        assert (await event_of(platform, event))["draw"] is None
 
 
 async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
     """The closing time can still move later, after a confirmation that counts the recipients."""
-    async with a_console() as (house, _, browser):
-        draw, ada = await open_draw(house), await browser()
-        base, before = f"/console/events/{draw.event}/settings", (await event_of(house, draw.event))["draw"]
+    async with running_console() as (platform, _, browser):
+        draw, ada = await open_draw(platform), await browser()
+        base, before = (
+            f"/console/events/{draw.event}/settings",
+            (await event_of(platform, draw.event))["draw"],
+        )
         await ada.open(f"{base}/draw")
         await draw.enter()
         assert "can no longer be changed" in await ada.send({"draw": "", "draw_beacon": "1"})
         for part, fields in {"details": {"title": "Final"}, "waitlist": {"waitlist": "5"}}.items():
             await ada.open(f"{base}/{part}")
             assert "Saved" in await ada.send(fields)
-        assert (await event_of(house, draw.event))["draw"] == before
+        assert (await event_of(platform, draw.event))["draw"] == before
         page = await ada.open(f"{base}/draw")
         assert 'name="draw_closes"' in page and 'name="draw_beacon"' not in page and 'name="draw"' not in page
-        typed, draw.closes_ms = await in_hours(house, draw.event, 1)
+        typed, draw.closes_ms = await in_hours(platform, draw.event, 1)
         await ada.send({"draw_closes": typed})
-        assert ada.asked.startswith("Move the draw? 1 person gets an e-mail.")
+        assert ada.confirmation.startswith("Move the draw? 1 person gets an e-mail.")
         assert (await draw.stored_event()).spec.draw.closes_ms == draw.closes_ms
         assert "can only move later" in await ada.open(f"{base}/draw")
-        earlier, _ = await in_hours(house, draw.event, 0.5)
+        earlier, _ = await in_hours(platform, draw.event, 0.5)
         assert re.search(r'name="draw_closes"[^>]*aria-invalid', await ada.send({"draw_closes": earlier}))
         await draw.finish()
         page = await (await browser()).open(f"{base}/draw")
@@ -90,47 +93,47 @@ async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
 
 async def test_winners_get_the_time_of_a_bank_transfer_by_default():
     """Three days can end before a transfer that was sent at once arrives."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
         price = {"amount_minor": 2_000, "currency": "EUR"}
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 9}
         categories = [category | {"price": price} for category in EVENT["categories"]]
-        event = await house.open_event(categories=categories, payment={"transfer": transfer})
-        ada, (typed, _) = await browser(), await in_hours(house, event, 2)
+        event = await platform.open_event(categories=categories, payment={"transfer": transfer})
+        ada, (typed, _) = await browser(), await in_hours(platform, event, 2)
         for days in {}, {"draw_payment_days": ""}:
             await ada.open(f"/console/events/{event}/settings/draw")
             await ada.send({"draw": "1", "draw_closes": typed, "draw_beacon": "1", **days})
-            assert (await event_of(house, event))["draw"]["payment_days"] == 9
+            assert (await event_of(platform, event))["draw"]["payment_days"] == 9
 
 
 async def test_a_copy_has_a_draw_of_its_own():
     """If the time of the draw has passed, the form asks for another."""
-    async with a_console() as (house, _, browser):
-        draw = await open_draw(house)
+    async with running_console() as (platform, _, browser):
+        draw = await open_draw(platform)
         await draw.finish()
-        event, ada = await event_of(house, draw.event), await browser()
+        event, ada = await event_of(platform, draw.event), await browser()
         await ada.open(f"/console/events/{draw.event}/copy")
         fields = {"title": "Again", "begins": event["starts_at"][:16], "ends": event["ends_at"][:16]}
         assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', await ada.send(fields))
-        typed, closes_ms = await in_hours(house, draw.event, 2)
+        typed, closes_ms = await in_hours(platform, draw.event, 2)
         await ada.send(fields | {"draw_closes": typed})
-        copy = (await house.ledger.event(ada.page.url.path.rpartition("/")[2])).event
+        copy = (await platform.ledger.event(ada.page.url.path.rpartition("/")[2])).event
         assert (copy.spec.draw.closes_ms, copy.draw) == (closes_ms, None)
         assert copy.spec.draw.commitment != event["draw"]["commitment"]
 
 
 async def test_the_pages_follow_a_draw_through_its_phases():
     """Entries with an unconfirmed e-mail address are only counted separately."""
-    async with a_console() as (house, _, browser):
-        draw, ada = await open_draw(house), await browser()
+    async with running_console() as (platform, _, browser):
+        draw, ada = await open_draw(platform), await browser()
         base, entries = (
             f"/console/events/{draw.event}",
             [await draw.enter(name) for name in ("Al", "Bo", "Cy")],
         )
         await draw.enter("Di", seats=2)
         unverified = (await draw.request("Edna"))["registration"]
-        assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in words_of(await ada.open(base))
-        people = words_of(await ada.open(f"{base}/people"))
+        assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in page_text(await ada.open(base))
+        people = page_text(await ada.open(f"{base}/people"))
         assert "Everybody 5 Entries 4 E-mail not confirmed 1" in people
         assert people.count("in the draw") == 4 and "Edna" not in people
         assert "Edna" in await ada.open(f"{base}/people?status=unverified")
@@ -140,18 +143,18 @@ async def test_the_pages_follow_a_draw_through_its_phases():
         assert short_entry(first["entry"]["id"]) in person and "Entered the draw" in person
         assert "open=transfer" not in person
         for query in "", "?status=entered":
-            assert texts("en", "console")["messages"]["size"].format(count=4) in words_of(
+            assert texts("en", "console")["messages"]["size"].format(count=4) in page_text(
                 await ada.open(f"{base}/messages/new{query}")
             )
-        assert re.search(r"Tickets asked for \w+ 5", words_of(await ada.open(f"{base}/reports")))
+        assert re.search(r"Tickets asked for \w+ 5", page_text(await ada.open(f"{base}/reports")))
         await draw.close()
         waiting = await ada.open(base)
         assert "waiting for the public beacon" in waiting and "give-up-beacon" not in waiting
         await draw.finish()
         assert "4 entries were drawn on" in await ada.open(base)
         proof = re.search(r'href="([^"]+)">Public proof', ada.page.text)[1]
-        assert (await house.public.get(proof)).status_code == 200
-        places = re.findall(r"place (\d)", words_of(await ada.open(f"{base}/people")))
+        assert (await platform.public.get(proof)).status_code == 200
+        places = re.findall(r"place (\d)", page_text(await ada.open(f"{base}/people")))
         assert sorted(places) == ["1", "2", "3", "4"]
         place = (await draw.stored(entries[0])).entry.place
         assert f"place {place} in the draw" in await ada.open(f"{base}/people/{first['id']}")
@@ -160,8 +163,8 @@ async def test_the_pages_follow_a_draw_through_its_phases():
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
     """The confirmation shows the number of entries. Viewers see the delay but not the link."""
-    async with a_console() as (house, _, browser):
-        draw, words = await open_draw(house), texts(language, "console")
+    async with running_console() as (platform, _, browser):
+        draw, words = await open_draw(platform), texts(language, "console")
         base = f"/console/events/{draw.event}"
         for name in "Al", "Bo":
             await draw.enter(name)
@@ -182,8 +185,8 @@ async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
 
 async def test_a_server_without_relays_says_so_before_the_draw():
     """Otherwise the organizer would learn it five minutes after closing."""
-    async with a_console(replace(QUICK, has_beacon_relays=False)) as (house, _, browser):
-        draw, ada = await open_draw(house), await browser()
+    async with running_console(replace(QUICK, has_beacon_relays=False)) as (platform, _, browser):
+        draw, ada = await open_draw(platform), await browser()
         assert "ask its operator" in await ada.open(f"/console/events/{draw.event}")
         assert "not set up to reach the beacon" in await ada.open(
             f"/console/events/{draw.event}/settings/draw"
@@ -193,22 +196,22 @@ async def test_a_server_without_relays_says_so_before_the_draw():
 @pytest.mark.parametrize("is_down", [True, False])
 async def test_opening_warns_if_no_relay_answers(is_down):
     """The sale can still open, because the beacon is only needed at closing."""
-    async with a_console() as (house, _, browser):
-        event, ada = await a_draft(house), await browser()
-        house.beacon.is_down = is_down
+    async with running_console() as (platform, _, browser):
+        event, ada = await create_draft(platform), await browser()
+        platform.beacon.is_down = is_down
         assert ("beacon does not answer" in await ada.open(f"/console/events/{event}/opening")) is is_down
         await ada.send({}, f"/console/events/{event}/opening")
-        assert (await event_of(house, event))["status"] == "open"
+        assert (await event_of(platform, event))["status"] == "open"
 
 
 async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one():
     """For an event with a draw, nothing sells out."""
-    async with a_console() as (house, _, browser):
-        await save_calibration(house.documents, CALIBRATION)
-        drawn, ada = (await open_draw(house)).event, await browser()
+    async with running_console() as (platform, _, browser):
+        await save_calibration(platform.documents, CALIBRATION)
+        drawn, ada = (await open_draw(platform)).event, await browser()
         plain, by_approval = (
-            await house.open_event(slug="a"),
-            await house.open_event(slug="b", needs_approval=True),
+            await platform.open_event(slug="a"),
+            await platform.open_event(slug="b", needs_approval=True),
         )
         pages = [
             await ada.open(f"/console/events/{event}/plan?people=50000")
@@ -219,10 +222,10 @@ async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one(
         assert "Tickets are drawn" in pages[2] and "Sold out" not in pages[2]
 
 
-async def a_draft(house, **changes):
-    await house.adopted()
-    free = {"categories": [{"key": "std", "title": "Standard"}], "draw": draw_body(house)}
-    response = await house.organizer.post("/v1/events", json=EVENT | free | changes)
+async def create_draft(platform, **changes):
+    await platform.adopted()
+    free = {"categories": [{"key": "std", "title": "Standard"}], "draw": draw_body(platform)}
+    response = await platform.organizer.post("/v1/events", json=EVENT | free | changes)
     assert response.status_code == 201, response.text
     return response.json()["id"]
 
@@ -230,44 +233,48 @@ async def a_draft(house, **changes):
 @pytest.mark.parametrize("reason", ["passed", "before the sale"])
 async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
     """Otherwise the draw would be empty, and the fastest would get the tickets."""
-    async with a_console() as (house, _, browser):
-        opens_at = rfc3339((house.clock.now_ms() + 2 * OPEN_FOR_MS) // 1000 * 1000)
-        event = await a_draft(house, **({} if reason == "passed" else {"windows": [{"opens_at": opens_at}]}))
+    async with running_console() as (platform, _, browser):
+        opens_at = rfc3339((platform.clock.now_ms() + 2 * OPEN_FOR_MS) // 1000 * 1000)
+        event = await create_draft(
+            platform, **({} if reason == "passed" else {"windows": [{"opens_at": opens_at}]})
+        )
         if reason == "passed":
             wall_clock.advance(OPEN_FOR_MS)
         base, ada = f"/console/events/{event}", await browser()
         for path in f"{base}/opening", base:
             assert "Nobody could enter" in await ada.open(base)
             await ada.send({"action": "open"}, path)
-            assert (await event_of(house, event))["status"] == "draft"
+            assert (await event_of(platform, event))["status"] == "draft"
         await ada.open(f"{base}/settings/draw")
-        await ada.send({"draw": "1", "draw_closes": (await in_hours(house, event, 2))[0], "draw_beacon": "1"})
+        await ada.send(
+            {"draw": "1", "draw_closes": (await in_hours(platform, event, 2))[0], "draw_beacon": "1"}
+        )
         assert "Draw on" in await ada.open(base)
         await ada.send({}, f"{base}/opening")
-        assert (await event_of(house, event))["status"] == "open"
+        assert (await event_of(platform, event))["status"] == "open"
 
 
 async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pay():
     """Entrants confirm by mail, and the days of a bank transfer do not apply to them."""
-    async with a_console(replace(QUICK, mail_leaves=False)) as (house, _, browser):
-        event, ada = await a_draft(house), await browser()
+    async with running_console(replace(QUICK, mail_leaves=False)) as (platform, _, browser):
+        event, ada = await create_draft(platform), await browser()
         base = f"/console/events/{event}"
         assert "Nobody can enter the draw" in await ada.open(base)
         await ada.send({}, f"{base}/opening")
-        assert (await event_of(house, event))["status"] == "draft"
+        assert (await event_of(platform, event))["status"] == "draft"
         paid = {
             "categories": [EVENT["categories"][0] | {"price": {"amount_minor": 900, "currency": "EUR"}}],
             "payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}},
         }
-        assert (await house.organizer.patch(f"/v1/events/{event}", json=paid)).is_success
+        assert (await platform.organizer.patch(f"/v1/events/{event}", json=paid)).is_success
         page = await ada.open(base)
         assert "Winners have 3 days to pay" in page and "14 days" not in page
 
 
 async def test_the_warning_before_an_erasure_says_that_entries_are_withdrawn():
-    async with a_console() as (house, _, browser):
-        draw, ada = await open_draw(house), await browser()
-        for event in draw.event, await house.open_event(slug="plain"):
+    async with running_console() as (platform, _, browser):
+        draw, ada = await open_draw(platform), await browser()
+        for event in draw.event, await platform.open_event(slug="plain"):
             await ada.open(f"/console/events/{event}/settings/details")
             fields = ada.hidden() | {"erase": "bo@example.org"}
             page = (await ada.client.post(f"/console/events/{event}/invitations", data=fields)).text

@@ -3,9 +3,9 @@
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
-from tests.support.series.series import a_series
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
+from tests.support.series.series import create_weekly_series
 from veltrix.console.common.sale_status import room_of, sale_of
 from veltrix.domain import limits
 from veltrix.schemas.events import PoolSeats, WindowOut
@@ -14,16 +14,16 @@ NOW = datetime(2031, 3, 1, 12, tzinfo=UTC)
 NOW_MS = round(NOW.timestamp() * 1000)
 
 
-def at(hours: int) -> str:
+def hours_from_now(hours: int) -> str:
     return (NOW + timedelta(hours=hours)).isoformat()
 
 
 async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(monkeypatch):
     monkeypatch.setattr(limits, "EVENTS_SHOWN", 2)
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         for number, title in enumerate(("Café Noir", "Ball", "Concert")):
-            await house.open_event(title=title, starts_at=f"2031-04-0{number + 1}T10:00")
+            await platform.open_event(title=title, starts_at=f"2031-04-0{number + 1}T10:00")
         await ada.open("/console")
         assert "Café Noir" in ada.page.text and "Concert" not in ada.page.text
         assert "Concert" in await ada.open("/console?q=&page=2")
@@ -33,11 +33,11 @@ async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(mon
 
 
 async def test_cancelled_event_is_listed_under_past():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
-        await house.open_event(title="Ball")
-        cancelled = await house.open_event(title="Concert")
-        await house.organizer.post(f"/v1/events/{cancelled}/cancel", headers={"idempotency-key": "k" * 32})
+        await platform.open_event(title="Ball")
+        cancelled = await platform.open_event(title="Concert")
+        await platform.organizer.post(f"/v1/events/{cancelled}/cancel", headers={"idempotency-key": "k" * 32})
         text = await ada.open("/console")
         assert "Ball" in text and "Concert" not in text
         assert ">Past 1<" in text
@@ -46,15 +46,15 @@ async def test_cancelled_event_is_listed_under_past():
 
 
 async def test_event_list_shows_seats_sold_and_money_received():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": 3}],
             categories=[
                 {"key": "std", "pools": ["main"], "price": {"amount_minor": 1050, "currency": "EUR"}}
             ],
             payment={"at_door": True},
         )
-        response = await house.register(event, person("Ada"))
+        response = await platform.register(event, person("Ada"))
         text = await (ada := await browser()).open("/console")
         assert "<b>1</b> of 3" in text and "€0" in text
         await ada.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
@@ -63,8 +63,8 @@ async def test_event_list_shows_seats_sold_and_money_received():
 
 
 async def test_series_is_listed_once_with_cover_recurrence_and_next_date():
-    async with a_console() as (house, _, browser):
-        series, ada = await a_series(house), await browser()
+    async with running_console() as (platform, _, browser):
+        series, ada = await create_weekly_series(platform), await browser()
         text = await ada.open("/console")
         assert text.count('class="cover"') == 1
         assert "Every Tuesday · next on" in text and "<b>0</b> of 3" in text
@@ -86,11 +86,15 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
 
     assert sale() == ("open", 0)
     assert sale("closed") == ("closed", 0)
-    planned = [WindowOut(at(2), at(9))]
+    planned = [WindowOut(hours_from_now(2), hours_from_now(9))]
     assert sale(windows=planned) == ("planned", NOW_MS + 2 * 3_600_000)
-    later = [ticket(opens_at=at(5)), ticket(is_for_people=False), ticket(closes_at=at(1))]
+    later = [
+        ticket(opens_at=hours_from_now(5)),
+        ticket(is_for_people=False),
+        ticket(closes_at=hours_from_now(1)),
+    ]
     assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
-    assert sale(windows=[WindowOut(None, at(-1))]) == ("over", 0)
+    assert sale(windows=[WindowOut(None, hours_from_now(-1))]) == ("over", 0)
 
 
 def test_capacity_counts_each_seat_once():

@@ -5,28 +5,28 @@ import re
 
 from python_calamine import CalamineWorkbook
 
-from tests.support.console.browsing import a_console
-from tests.support.console.jobs import figures, finished
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.console.jobs import figures, wait_for_job_page
+from tests.support.platform import person
 from veltrix.ports.members import Role
 
-LIST = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mail,nothing,std\n".encode()
+PEOPLE_CSV = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mail,nothing,std\n".encode()
 
 
 async def test_a_list_is_uploaded_and_its_columns_are_chosen():
     """A mistake is shown at its column, the preview registers nobody, and the report names wrong rows."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         ada = await browser()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
         for content, message in ((b"", "Choose a file first."), (b"%PDF-1.7", "not a list")):
             response = await ada.client.post(path, data=fields, files={"file": ("a.csv", content)})
             assert message in response.text
-        forged = await ada.client.post(path, data={"csrf": "other"}, files={"file": ("a.csv", LIST)})
+        forged = await ada.client.post(path, data={"csrf": "other"}, files={"file": ("a.csv", PEOPLE_CSV)})
         assert forged.status_code == 403
         ada.page = await ada.client.post(
-            path, data=fields, files={"file": ("a.csv", LIST)}, follow_redirects=True
+            path, data=fields, files={"file": ("a.csv", PEOPLE_CSV)}, follow_redirects=True
         )
         assert "Łukasz Żółć · No Mail" in ada.page.text
         assert '<option value="categories" selected>' in ada.page.text
@@ -36,26 +36,26 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         assert figures(text)["Ready to import"] == "1"
         assert "Kontakt: " in text
         list_path = f"/v1/events/{event}/registrations"
-        assert (await house.organizer.get(list_path)).json()["items"] == []
+        assert (await platform.organizer.get(list_path)).json()["items"] == []
         preview = ada.page.url.path
         assert "Nothing was changed." in await ada.send({"action": "stop"})
         await ada.open(preview)
         assert 'value="begin"' not in ada.page.text
         ada.page = await ada.client.post(
-            path, data=fields, files={"file": ("a.csv", LIST)}, follow_redirects=True
+            path, data=fields, files={"file": ("a.csv", PEOPLE_CSV)}, follow_redirects=True
         )
         await ada.send({"column.A": "name", "column.B": "email", "column.C": "categories"})
         await ada.send({"action": "begin"})
-        assert figures(await finished(ada))["Imported"] == "1"
-        assert len((await house.organizer.get(list_path)).json()["items"]) == 1
+        assert figures(await wait_for_job_page(ada))["Imported"] == "1"
+        assert len((await platform.organizer.get(list_path)).json()["items"]) == 1
         assert ">Import people</b></a>" in await ada.open(path)
 
 
 async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Adam", "Bob"):
-            await house.register(event, person(name))
+            await platform.register(event, person(name))
         ada = await browser()
         people = f"/console/events/{event}/people?q=ada"
         await ada.open(people)
@@ -67,7 +67,7 @@ async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download(
         assert "This affects 2 orders." in text
         assert ">Adam</b>" in text
         await ada.send({"action": "begin"})
-        assert figures(await finished(ada)) == {"Done": "2"}
+        assert figures(await wait_for_job_page(ada)) == {"Done": "2"}
         report = await ada.client.get(f"{ada.page.url.path}/report")
         rows = CalamineWorkbook.from_filelike(io.BytesIO(report.content)).get_sheet_by_index(0).to_python()
         assert [row[0] for row in rows] == ["result", "done", "done"]

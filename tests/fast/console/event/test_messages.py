@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
 from tests.support.messaging.accounts import until
+from tests.support.platform import person
 from veltrix.ports.members import Role
 
 TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
@@ -14,10 +14,10 @@ TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guest
 
 async def test_message_is_previewed_scheduled_drafted_and_deleted():
     """Sending needs a confirmation (the action "sure"), and invalid input is preserved."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
-        await house.register(event, person("Bob"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
+        await platform.register(event, person("Bob"))
         member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new?status=confirmed&q=ada")
         fields = TEXT | {"status": "confirmed", "q": "ada", "when": "before_start"}
@@ -28,11 +28,11 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
         fields["before_start.days"] = "2"
         assert "Hello Alex Sample" in await member.send(fields | {"action": "preview"})
         assert "it would reach 1 order." in await member.send(fields | {"action": "send"})
-        assert (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"] == []
+        assert (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"] == []
         planned = await member.send(fields | {"action": "sure"})
         assert "The message is scheduled" in planned
         assert ">scheduled<" in await member.open(pages)
-        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert message["to"] == {"status": "confirmed", "q": "ada"}
         assert message["sends_at"] == "2031-04-29T08:00:00.000Z"
         message_path = f"{pages}/{message['id']}"
@@ -46,26 +46,26 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
 
 async def test_newsletter_consent_question_has_only_the_offered_languages():
     """Otherwise a French browser would get it in French on an English page."""
-    async with a_console() as (house, _, browser):
-        (await house.organizer.put("/v1/branding", json={"languages": ["en", "de"]})).raise_for_status()
-        event, ada = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        (await platform.organizer.put("/v1/branding", json={"languages": ["en", "de"]})).raise_for_status()
+        event, ada = await platform.open_event(), await browser()
         await ada.open(f"/console/events/{event}/messages")
         await ada.send({}, f"/console/events/{event}/messages/news")
-        form = (await house.organizer.get(f"/v1/events/{event}")).json()["form"]
+        form = (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]
         assert set(form["questions"][-1]["label"]["values"]) == {"en", "de"}
 
 
 async def test_message_to_earlier_attendees_counts_only_those_who_consented():
-    async with a_console() as (house, _, browser):
-        earlier = await house.open_event(slug="before", pools=[{"key": "main", "capacity": 9}])
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        earlier = await platform.open_event(slug="before", pools=[{"key": "main", "capacity": 9}])
+        event = await platform.open_event()
         ada = await browser()
         page = f"/console/events/{earlier}/messages"
         assert "Add the question" in await ada.open(page)
         text = await ada.send({}, f"{page}/news")
         assert "The question was added" in text and "Add the question" not in text
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True)):
-            await house.register(earlier, person(name, answers={"news": agrees}))
+            await platform.register(earlier, person(name, answers={"news": agrees}))
         assert f'name="earlier.{earlier}"' in await ada.open(f"/console/events/{event}/messages/new")
         content = {"subject.en": "Come to {{ title }}", "text.en": "Hello {{ name }}"}
         audience = {"audience": "earlier", f"earlier.{earlier}": "1", "when": "now"}
@@ -76,9 +76,9 @@ async def test_message_to_earlier_attendees_counts_only_those_who_consented():
 
 
 async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
         member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
         page = await member.send(TEXT | {"when": "now", "action": "sure"})
@@ -89,26 +89,26 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
 
 async def test_a_message_to_selected_people_reaches_only_them():
     """The form keeps a selection that it has no field for."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
-        bob = (await house.register(event, person("Bob"))).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
+        bob = (await platform.register(event, person("Bob"))).json()["registration"]["id"]
         member = await browser()
         assert "<b>Bob</b>" in await member.open(f"/console/events/{event}/messages/new?registrations={bob}")
         await member.send(TEXT | {"when": "now", "action": "sure"})
-        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert message["to"] == {"registrations": bob}
 
 
 async def test_a_message_is_shown_formatted_and_can_be_sent_again():
     """Markdown is rendered and typed HTML is escaped, both in the preview and after sending."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
         member, fields = await browser(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
 
         async def has_started():
-            (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+            (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
             return message["status"] != "scheduled"
 
         await member.open(f"/console/events/{event}/messages/new")
@@ -119,4 +119,4 @@ async def test_a_message_is_shown_formatted_and_can_be_sent_again():
         (resend_url,) = re.findall(r'href="([^"]+\?again=msg_\w+)"', await member.send({"action": "stop"}))
         assert "**Bring**" in await member.open(resend_url)
         await member.send(fields | {"action": "sure"})
-        assert len((await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]) == 2
+        assert len((await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]) == 2

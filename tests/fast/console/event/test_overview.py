@@ -5,8 +5,8 @@ an earlier event.
 import asyncio
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, person
+from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT, person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
 from veltrix.console.event.sales_chart import HOUR_MS, Curve, chart_of
@@ -19,20 +19,20 @@ PRICED = {
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
     "payment": {"at_door": True},
 }
-DAY = 24
+HOURS_PER_DAY = 24
 
 
-def plain(text: str) -> str:
+def page_text(text: str) -> str:
     return re.sub(r"\s+", " ", re.sub(r"<[^>]+>", " ", text))
 
 
 async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED)
         for name in ("Ada", "Bo"):
-            await house.register(event, person(name))
+            await platform.register(event, person(name))
         ada = await browser()
-        text = plain(await ada.open(f"/console/events/{event}"))
+        text = page_text(await ada.open(f"/console/events/{event}"))
         for expected in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
             assert expected in text
         assert "Needs you" not in text
@@ -49,9 +49,9 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
             await counted.wait()
         return await read(self, response_type, path, **query)
 
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED)
-        await house.register(event, person("Ada"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED)
+        await platform.register(event, person("Ada"))
         ada = await browser()
         monkeypatch.setattr(MemberApi, "read", slow_read)
         monkeypatch.setattr(overview, "_PATIENCE_S", 0.01)
@@ -64,34 +64,36 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
 
 
 async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED)
-        registration_id = (await house.register(event, person("Ada"))).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED)
+        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
         paid = {"amount_minor": 1000}
         assert (
-            await house.organizer.post(f"/v1/registrations/{registration_id}/payments", json=paid)
+            await platform.organizer.post(f"/v1/registrations/{registration_id}/payments", json=paid)
         ).is_success
-        assert (await house.organizer.post(f"/v1/registrations/{registration_id}/cancel", json={})).is_success
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel", json={})
+        ).is_success
         ada = await browser()
         text = await ada.open(f"/console/events/{event}")
         assert "1 refund to send or decide" in text
         assert f'href="/console/events/{event}/people?payment=refund_owed">Show' in text
-        online = await house.open_event(**PRICED | {"payment": {"online": {}}})
-        await house.organizer.post(f"/v1/events/{online}/close")
+        online = await platform.open_event(**PRICED | {"payment": {"online": {}}})
+        await platform.organizer.post(f"/v1/events/{online}/close")
         assert 'href="/console/payment-account">Connect' in await ada.open(f"/console/events/{online}")
-        planned = await house.open_event(windows=[{"opens_at": "2031-01-05T19:00:00Z", "closes_at": None}])
+        planned = await platform.open_event(windows=[{"opens_at": "2031-01-05T19:00:00Z", "closes_at": None}])
         text = await ada.open(f"/console/events/{planned}")
         assert "The sale starts Sun 5\u00a0Jan 2031, 20:00" in text
         assert ">Opens Sun 5\u00a0Jan 2031" in text
 
 
 async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         events = {}
         for title, year in (("Gala", 2029), ("Party 2030", 2030), ("Party 2031", 2031)):
             times = {"starts_at": f"{year}-06-01T10:00", "ends_at": f"{year}-06-01T18:00"}
-            events[title] = await house.open_event(title=title, **times)
-            await house.register(events[title], person("Ada"))
+            events[title] = await platform.open_event(title=title, **times)
+            await platform.register(events[title], person("Ada"))
         ada, page = await browser(), f"/console/events/{events['Party 2031']}"
         assert "Party 2030: 0 at this point" in await ada.open(page)
         assert "Gala: 0 at this point" in await ada.open(f"{page}?beside={events['Gala']}")
@@ -102,43 +104,45 @@ async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered(
 
 async def test_the_live_view_has_the_numbers_of_the_api():
     """Only the organizer can read the queue length (`in_line`)."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED)
-        await house.register(event, person("Ada"))
-        text = plain(await (await browser()).open(f"/console/events/{event}/live"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED)
+        await platform.register(event, person("Ada"))
+        text = page_text(await (await browser()).open(f"/console/events/{event}/live"))
         assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
-        assert (await house.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
-        assert "in_line" not in (await house.public.get(f"/v1/events/{event}/seats")).json()
+        assert (await platform.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
+        assert "in_line" not in (await platform.public.get(f"/v1/events/{event}/seats")).json()
 
 
 def test_multi_day_chart_has_day_labels_and_line_ends_now():
-    start = 500_000 * DAY  # at midnight in UTC
-    curve = Curve({start + 10: 3, start + 4 * DAY: 2}, (start + 90 * DAY) * HOUR_MS)
-    chart = chart_of(curve, None, "UTC", Formatter("en", (start + 5 * DAY) * HOUR_MS))
+    start = 500_000 * HOURS_PER_DAY  # at midnight in UTC
+    curve = Curve({start + 10: 3, start + 4 * HOURS_PER_DAY: 2}, (start + 90 * HOURS_PER_DAY) * HOUR_MS)
+    chart = chart_of(curve, None, "UTC", Formatter("en", (start + 5 * HOURS_PER_DAY) * HOUR_MS))
     assert chart.counts == [5, 4, 3, 2, 1, 0]
     assert len(chart.times) == 4
     assert chart.times[0].split("\u00a0")[0] != chart.times[1].split("\u00a0")[0]
-    hour_px = 600 / (6 * DAY)
+    hour_px = 600 / (6 * HOURS_PER_DAY)
     assert (
-        chart.line
-        == f"M0 200H{10 * hour_px:.1f}V80.0H{4 * DAY * hour_px:.1f}V0.0H{(5 * DAY + 1) * hour_px:.1f}"
+        chart.line == f"M0 200H{10 * hour_px:.1f}V80.0H{4 * HOURS_PER_DAY * hour_px:.1f}V0.0"
+        f"H{(5 * HOURS_PER_DAY + 1) * hour_px:.1f}"
     )
     assert chart_of(Curve({}, 0), None, "UTC", Formatter("en", 0)) is None
 
 
 def test_earlier_event_is_aligned_by_time_before_start():
-    start = 500_000 * DAY
-    curve = Curve({start: 10}, (start + 30 * DAY) * HOUR_MS)
-    earlier = start - 365 * DAY
-    earlier_curve = Curve({earlier - DAY: 4, earlier + 2 * DAY: 5}, (earlier + 30 * DAY) * HOUR_MS)
-    chart = chart_of(curve, earlier_curve, "UTC", Formatter("en", (start + DAY) * HOUR_MS))
+    start = 500_000 * HOURS_PER_DAY
+    curve = Curve({start: 10}, (start + 30 * HOURS_PER_DAY) * HOUR_MS)
+    earlier = start - 365 * HOURS_PER_DAY
+    earlier_curve = Curve(
+        {earlier - HOURS_PER_DAY: 4, earlier + 2 * HOURS_PER_DAY: 5}, (earlier + 30 * HOURS_PER_DAY) * HOUR_MS
+    )
+    chart = chart_of(curve, earlier_curve, "UTC", Formatter("en", (start + HOURS_PER_DAY) * HOUR_MS))
     assert chart.then == 4
     assert chart.counts[0] == 10
     assert chart.beside.count("V") == 2
 
 
 def test_chart_of_short_sale_has_hour_labels():
-    start = 500_000 * DAY
+    start = 500_000 * HOURS_PER_DAY
     chart = chart_of(
         Curve({start + 9: 1}, (start + 90) * HOUR_MS), None, "UTC", Formatter("en", (start + 10) * HOUR_MS)
     )
@@ -146,35 +150,35 @@ def test_chart_of_short_sale_has_hour_labels():
 
 
 async def test_draft_is_deleted_after_confirmation_and_frees_its_slug():
-    async with a_console() as (house, _, browser):
-        draft = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
+    async with running_console() as (platform, _, browser):
+        draft = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
         ada = await browser()
         page = await ada.open(f"/console/events/{draft}")
         assert "Delete event" in page and "Cancel event" not in page
         text = await ada.send({"action": "delete"})
-        assert "Delete the event?" in ada.asked
+        assert "Delete the event?" in ada.confirmation
         assert "Its address is free again" in text and ada.page.url.path == "/console"
-        assert (await house.organizer.post("/v1/events", json=EVENT)).status_code == 201
+        assert (await platform.organizer.post("/v1/events", json=EVENT)).status_code == 201
 
 
 async def test_cancelled_event_can_be_deleted_only_without_registrations():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         for people in (0, 1):
-            event = await house.open_event(slug=f"event-{people}")
+            event = await platform.open_event(slug=f"event-{people}")
             if people:
-                await house.register(event, person("Bo"))
+                await platform.register(event, person("Bo"))
             assert "Delete event" not in await ada.open(f"/console/events/{event}")
-            await house.organizer.post(f"/v1/events/{event}/cancel")
+            await platform.organizer.post(f"/v1/events/{event}/cancel")
             assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not people)
 
 
 async def test_cancelled_event_can_be_archived_and_restored():
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(), await browser()
         page = f"/console/events/{event}"
         assert 'value="archive"' not in await ada.open(page)
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         await ada.open(page)
         assert "Event archived" in await ada.send({"action": "archive"})
         assert event in await ada.open("/console?show=archived")
@@ -185,9 +189,9 @@ async def test_cancelled_event_can_be_archived_and_restored():
 
 
 async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
-    async with a_console() as (house, _, browser):
-        event, other = await house.open_event(**PRICED), await house.open_event()
-        jobs, since_ms = house.service.jobs, house.clock.now_ms() - 600_000
+    async with running_console() as (platform, _, browser):
+        event, other = await platform.open_event(**PRICED), await platform.open_event()
+        jobs, since_ms = platform.service.jobs, platform.clock.now_ms() - 600_000
         await jobs.close()
         job = Job("all-dates", {}, "key_1", [])
         job_ids = [f"job_{number:032d}" for number in (1, 2)]
@@ -196,7 +200,7 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
         ada = await browser()
         assert "Delayed" not in await ada.open(f"/console/events/{other}")
         page, path = await ada.open(f"/console/events/{event}"), f"/console/events/{event}/jobs/{job_ids[0]}"
-        assert "Delayed: Pay or cancel several dates (2)" in plain(page)
+        assert "Delayed: Pay or cancel several dates (2)" in page_text(page)
         assert f'href="{path}"' in page
         page = await ada.open(path)
         assert "do not enter it again" in page
@@ -204,24 +208,24 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
 
 
 async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(payment={"online": {}}), await browser()
-        now_ms = house.clock.now_ms()
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(payment={"online": {}}), await browser()
+        now_ms = platform.clock.now_ms()
         for organizer in ("other", "acme"):
             refusal = Document(
                 organizer, "refused_webhook", "1", b"", now_ms, due_ms=now_ms, expires_ms=2 * now_ms
             )
-            await house.documents.add([refusal])
+            await platform.documents.add([refusal])
             page = await owner.open(f"/console/events/{event}")
             assert ("Check the signing secret" in page) is (organizer == "acme")
 
 
 async def test_waitlist_figure_counts_people_rather_than_orders():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED, waitlist={"size": 9})
-        await house.register(event, person("Ada", seats=3))
-        await house.register(event, person("Bo", seats=2))
-        assert "Waitlist 2 in 1 order" in plain(await (await browser()).open(f"/console/events/{event}"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED, waitlist={"size": 9})
+        await platform.register(event, person("Ada", seats=3))
+        await platform.register(event, person("Bo", seats=2))
+        assert "Waitlist 2 in 1 order" in page_text(await (await browser()).open(f"/console/events/{event}"))
 
 
 async def test_early_bird_sales_count_under_their_regular_ticket_type():
@@ -231,21 +235,21 @@ async def test_early_bird_sales_count_under_their_regular_ticket_type():
         "title": "Early bird",
         "closes_at": "2031-01-01T00:00:00Z",
     }
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**PRICED | {"categories": [early, regular]})
-        await house.register(event, person(category="early"))
-        text = plain(await (await browser()).open(f"/console/events/{event}"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**PRICED | {"categories": [early, regular]})
+        await platform.register(event, person(category="early"))
+        text = page_text(await (await browser()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text
 
 
 async def test_tickets_that_share_all_seats_have_no_limit_of_their_own():
     """A ticket type's own pool is shown only if it is smaller than the shared pool."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         pools = {"main": 20, "member": 20, "student": 5}
-        event = await house.open_event(
+        event = await platform.open_event(
             pools=[{"key": key, "capacity": capacity} for key, capacity in pools.items()],
             categories=[{"key": key, "pools": sorted({"main", key})} for key in pools],
         )
         page = await (await browser()).open(f"/console/events/{event}")
         counts = re.findall(r'<div class="sold end">\s*(<b>[^\n]*)', page)
-        assert [plain(count).strip() for count in counts] == ["0", "0", "0 of 5"]
+        assert [page_text(count).strip() for count in counts] == ["0", "0", "0 of 5"]

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.calibrator import HeldCalibrator
-from tests.support.house import person
-from tests.support.messaging.accounts import a_post_office
+from tests.support.messaging.accounts import mail_account_harness
 from tests.support.planning import CALIBRATION, SETUP
+from tests.support.platform import person
 from veltrix.console.event.plan_view import PlanWords
 from veltrix.formatting.formatter import Formatter
 from veltrix.planning.inputs import DrawState, Recovery, Situation, Tls
@@ -25,11 +25,13 @@ SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
     """The 36 minutes result from 1,000 mails at 30 a minute."""
-    async with a_post_office(tmp_path) as office:
-        house, browser = office.house, await office.sign_in()
-        await save_calibration(house.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400)))
+    async with mail_account_harness(tmp_path) as office:
+        platform, browser = office.platform, await office.sign_in()
+        await save_calibration(
+            platform.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400))
+        )
         await office.save(sending_limits={"per_minute": 30})
-        text = await browser.open(f"/console/events/{await house.open_event(**SEATS)}/plan?people=1000")
+        text = await browser.open(f"/console/events/{await platform.open_event(**SEATS)}/plan?people=1000")
         assert "up to 36 minutes for their e-mail. 600 people may get a waiting page" in text
         assert "Yes, everyone" not in text
 
@@ -43,9 +45,9 @@ def test_processes_that_alone_fill_the_memory_are_named():
 
 async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
     """Without a queue, the page shows neither a chart nor suggestions."""
-    async with a_console() as (house, _, browser):
-        await save_calibration(house.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
-        event, ada = await house.open_event(**SEATS), await browser()
+    async with running_console() as (platform, _, browser):
+        await save_calibration(platform.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
+        event, ada = await platform.open_event(**SEATS), await browser()
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
@@ -61,12 +63,12 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_page_reports_overload_and_cluster_failover_time(language):
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         setup = replace(SETUP, is_cluster=True, memory_bytes=2**29)
         await save_calibration(
-            house.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
+            platform.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
         )
-        event, ada = await house.open_event(**SEATS), await browser()
+        event, ada = await platform.open_event(**SEATS), await browser()
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
         assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text
@@ -74,17 +76,17 @@ async def test_page_reports_overload_and_cluster_failover_time(language):
 
 
 async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error():
-    async with a_console() as (house, _, browser):
-        await save_calibration(house.documents, CALIBRATION)
-        earlier = await house.open_event(slug="earlier")
-        event = await house.open_event(starts_at="2041-05-01T19:00", ends_at="2041-05-01T22:00")
-        organizer, house.organizer = (
-            house.organizer,
-            house.client(await house.new_key("write", organizer="b")),
+    async with running_console() as (platform, _, browser):
+        await save_calibration(platform.documents, CALIBRATION)
+        earlier = await platform.open_event(slug="earlier")
+        event = await platform.open_event(starts_at="2041-05-01T19:00", ends_at="2041-05-01T22:00")
+        organizer, platform.organizer = (
+            platform.organizer,
+            platform.client(await platform.new_key("write", organizer="b")),
         )
-        foreign_event = await house.open_event()
-        await house.register(foreign_event, person("Bo"))
-        house.organizer, ada, path = organizer, await browser(), f"/console/events/{event}/plan"
+        foreign_event = await platform.open_event()
+        await platform.register(foreign_event, person("Bo"))
+        platform.organizer, ada, path = organizer, await browser(), f"/console/events/{event}/plan"
         text = await ada.open(path)
         assert f'value="{earlier}"' in text and foreign_event not in text
         for arrival in earlier, foreign_event, "99999999":
@@ -92,28 +94,28 @@ async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error
         for people in "many", "0", "1.5", "10000001":
             text = await ada.open(f"{path}?people={people}")
             assert "from 1 to 10,000,000" in text and f'value="{people}"' in text
-        await house.register(earlier, person("Ada"))
+        await platform.register(earlier, person("Ada"))
         assert "Yes, everyone" in await ada.open(f"{path}?arrival={earlier}")
 
 
 async def test_members_who_may_write_start_the_measurement():
     calibrator = HeldCalibrator()
-    async with a_console(calibrator=calibrator) as (house, _, browser):
-        path = f"/console/events/{await house.open_event()}/plan"
+    async with running_console(calibrator=calibrator) as (platform, _, browser):
+        path = f"/console/events/{await platform.open_event()}/plan"
         ada, viewer = await browser(), await browser(role=Role.VIEWER)
         text = await viewer.open(path)
         assert "An owner or manager" in text and "Measure now" not in text
         assert "Measure now" in await ada.open(path)
         text = await ada.send({})
         assert "Measuring this server" in text and "data-refresh" in text
-        await calibrator.finish(house.documents)
+        await calibrator.finish(platform.documents)
         text = await ada.open(path)
         assert "Yes, everyone" in text and "data-refresh" not in text
 
 
 async def test_page_names_cli_command_when_it_cannot_measure():
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(), await browser()
         text = await ada.open(f"/console/events/{event}/plan")
         assert "veltrix plan" in text and "Measure now" not in text
 

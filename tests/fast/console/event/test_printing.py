@@ -5,8 +5,8 @@ from html import unescape
 
 from pypdfium2 import PdfDocument
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
 from tests.support.printing import text_of
 from veltrix.ports.members import Role
 
@@ -16,11 +16,11 @@ async def test_the_design_is_saved_and_printed():
 
     An invalid size shows an error and keeps the input.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         form = {"questions": [{"key": "firm", "label": "Company"}]}
-        event = await house.open_event(pools=[{"key": "main", "capacity": 3}], form=form)
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], form=form)
         for name in ("Ada", "Bob"):
-            await house.register(event, person(name, answers={"firm": "Löwen GmbH"}))
+            await platform.register(event, person(name, answers={"firm": "Löwen GmbH"}))
         ada = await browser()
         page = f"/console/events/{event}/print"
         assert page in await ada.open(f"/console/events/{event}/files")
@@ -33,7 +33,7 @@ async def test_the_design_is_saved_and_printed():
         assert ada.page.headers["content-type"] == "application/pdf"
         (badge,) = PdfDocument(ada.page.content)
         assert "Ada" in text_of(badge) and "Löwen GmbH" in text_of(badge)
-        design = (await house.organizer.get(f"/v1/events/{event}/print-design")).json()["badges"]
+        design = (await platform.organizer.get(f"/v1/events/{event}/print-design")).json()["badges"]
         assert (design["labels"], design["colours"]) == ("80x50", {"std": "#1d4ed8"})
         preview_urls = re.findall(r'<img data-picture\s+src="([^"]+)"', await ada.open(page))
         await ada.open(unescape(preview_urls[0]))
@@ -41,9 +41,9 @@ async def test_the_design_is_saved_and_printed():
 
 
 async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person("Ada"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person("Ada"))
         ada = await browser()
         page = f"/console/events/{event}/print"
         for kind, fields in (("certificates", {"heading": "Thanks"}), ("lists", {"signature": "1"})):
@@ -51,7 +51,7 @@ async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed
             await ada.send(fields | {"for_all": "1", "action": "print"}, page)
             assert ada.page.headers["content-type"] == "application/pdf"
         assert "Signature" in text_of(PdfDocument(ada.page.content)[0])
-        general = (await house.organizer.get("/v1/print-design")).json()
+        general = (await platform.organizer.get("/v1/print-design")).json()
         assert (general["certificates"]["heading"], general["lists"]["signature"]) == ("Thanks", True)
         viewer = await browser(Role.VIEWER)
         text = await viewer.open(page)
@@ -60,9 +60,9 @@ async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed
 
 async def test_one_badge_is_printed_from_a_persons_page():
     """The link leads to a form that prints only this registration."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(pools=[{"key": "main", "capacity": 3}])
-        orders = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
+        orders = [(await platform.register(event, person(name))).json() for name in ("Ada", "Bob")]
         ada = await browser()
         registration_id = orders[1]["registration"]["id"]
         text = await ada.open(f"/console/events/{event}/people/{registration_id}")
@@ -72,7 +72,7 @@ async def test_one_badge_is_printed_from_a_persons_page():
 
 
 async def test_event_menu_links_to_print_page():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         overview = await (await browser()).open(f"/console/events/{event}")
         assert f'href="/console/events/{event}/print"' in overview

@@ -2,16 +2,16 @@
 
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.registrations.reports import EVENT, eater
+from tests.support.console.browsing import running_console
+from tests.support.registrations.reports import EVENT, order_with_diet
 
 
 async def test_answers_and_sales_are_on_one_page():
     """Each count links to the matching people, and answers can be filtered by ticket type."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**EVENT)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**EVENT)
         for name, diet in (("Ada", "vegan"), ("Bob", "all"), ("Cleo", "vegan")):
-            await house.register(event, eater(name, diet, dinner=name == "Ada"))
+            await platform.register(event, order_with_diet(name, diet, dinner=name == "Ada"))
         ada = await browser()
         text = await ada.open(f"/console/events/{event}/reports")
         answers = re.findall(

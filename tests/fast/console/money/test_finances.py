@@ -7,21 +7,23 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
-from tests.support.payments.questions import Treasurer, statement
-from tests.support.payments.refund_files import Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.questions import StatementImporter, statement
+from tests.support.payments.refund_files import RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
 from veltrix.ports.members import Role
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
 PAGE = "/console/finances"
 
 
-async def two_events(house):
+async def create_two_unpaid_orders(platform):
     """Create orders of 25 euros for Ada (event Spring) and Bob (event Autumn)."""
     return [
-        await paid_by_transfer(house, await house.open_event(**TERMS, slug=title.lower(), title=title), name)
+        await order_by_transfer(
+            platform, await platform.open_event(**TERMS, slug=title.lower(), title=title), name
+        )
         for name, title in (("Ada", "Spring"), ("Bob", "Autumn"))
     ]
 
@@ -36,9 +38,9 @@ async def upload(browser, file):
 
 
 async def test_statement_is_imported_and_unmatched_payment_is_assigned():
-    async with a_console() as (house, _, browser):
-        ada, bob = await two_events(house)
-        owner, treasurer = await browser(), Treasurer(house)
+    async with running_console() as (platform, _, browser):
+        ada, bob = await create_two_unpaid_orders(platform)
+        owner, treasurer = await browser(), StatementImporter(platform)
         assert "open question" not in await owner.open(PAGE)
         await upload(owner, "")
         assert owner.page.status_code == 422
@@ -68,8 +70,8 @@ async def test_statement_is_imported_and_unmatched_payment_is_assigned():
 
 
 async def test_the_page_asks_for_columns_that_are_not_recognized():
-    async with a_console() as (house, _, browser):
-        ada, _ = await two_events(house)
+    async with running_console() as (platform, _, browser):
+        ada, _ = await create_two_unpaid_orders(platform)
         owner = await browser()
         await upload(owner, f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{ada['payment']['reference']}\n")
         assert owner.page.url.path.startswith(f"{PAGE}/files/")
@@ -81,9 +83,9 @@ async def test_the_page_asks_for_columns_that_are_not_recognized():
 
 async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
     """A payment that the member dismisses stays open for unrestricted members."""
-    async with a_console() as (house, _, browser):
-        ada, bob = await two_events(house)
-        manager, treasurer = await browser(Role.MANAGER, events=(ada["event"],)), Treasurer(house)
+    async with running_console() as (platform, _, browser):
+        ada, bob = await create_two_unpaid_orders(platform)
+        manager, treasurer = await browser(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
         await treasurer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
         hidden = await treasurer.questions()
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
@@ -108,11 +110,11 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
 
 async def test_the_page_adds_up_all_events_and_lists_a_month():
     """Ada has paid too much, and Bob nothing. A member of his event sees none of her money."""
-    async with a_console() as (house, _, browser):
-        ada, bob = await two_events(house)
+    async with running_console() as (platform, _, browser):
+        ada, bob = await create_two_unpaid_orders(platform)
         payment = {"amount_minor": 3000, "source": "transfer", "day": "2026-04-20"}
         assert (
-            await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=payment)
+            await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=payment)
         ).is_success
         owner, april = await browser(), f"{PAGE}?month=2026-04"
         page = await owner.open(april)
@@ -141,7 +143,7 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
 
 
 async def test_recording_payments_without_a_file_asks_for_one():
-    async with a_console() as (_, _, browser):
+    async with running_console() as (_, _, browser):
         owner = await browser()
         await owner.open(PAGE)
         fields = {"csrf": owner.hidden()["csrf"], "action": "record"}
@@ -156,10 +158,10 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
 
     The event page lists it separately if it is only part of the total.
     """
-    async with a_console() as (house, _, browser):
-        office, owner = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, browser):
+        office, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         for name, paid_minor, total, note in (("Ada", 2500, "€25", False), ("Bob", 3300, "€58", True)):
-            order = await paid_by_transfer(house, office.event, name)
+            order = await order_by_transfer(platform, office.event, name)
             await office.pay(order, paid_minor)
             await office.cancel(order)
             page = await owner.open(f"/console/events/{office.event}/payments")

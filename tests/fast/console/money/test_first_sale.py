@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.invoices.business import TAXED
 
 
 async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         seller = {"name": "Harbour Society", "address": "Quay Street 1, 20457 Hamburg"}
-        assert (await house.organizer.put("/v1/branding", json=seller)).is_success
+        assert (await platform.organizer.put("/v1/branding", json=seller)).is_success
         page = await (await browser()).open("/console/invoices")
         for value in ("Harbour Society", "Quay Street 1", "20457", "Hamburg"):
             assert f'value="{value}"' in page
@@ -20,14 +20,14 @@ async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
 @pytest.mark.parametrize(("language", "heading"), [("en", "time,kind,"), ("de", "time;kind;")])
 async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
     """The API keeps its commas unless a request says otherwise."""
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(**TAXED), await browser()
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(**TAXED), await browser()
         headers = {"accept-language": language}
         file = await owner.client.get(
             f"/console/events/{event}/payments/online/file?format=csv", headers=headers
         )
         assert heading in file.text
-        file = await house.organizer.get(
+        file = await platform.organizer.get(
             f"/v1/events/{event}/payment-books/file?format=excel", headers=headers
         )
         assert "time,kind," in file.text
@@ -35,10 +35,10 @@ async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
 
 async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
     """The seller's country is derived from the VAT ID."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
         assert "We charge no VAT" in await owner.open("/console/invoices")
-        await house.open_event(**TAXED)
+        await platform.open_event(**TAXED)
         page = await owner.open("/console/invoices")
         assert "We charge no VAT" not in page and 'name="exempt"' not in page
         await owner.send(
@@ -50,4 +50,4 @@ async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
                 "vat_id": "atu 13585627",
             }
         )
-        assert (await house.organizer.get("/v1/invoice-details")).json()["country"] == "AT"
+        assert (await platform.organizer.get("/v1/invoice-details")).json()["country"] == "AT"

@@ -8,9 +8,17 @@ from __future__ import annotations
 import asyncio
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, local_today, person, strong_key
-from tests.support.invoices.business import BANK, SELLER, TAXED, books, invoiced, paid, registered
+from tests.support.console.browsing import running_console
+from tests.support.invoices.business import (
+    BANK,
+    SELLER,
+    TAXED,
+    books,
+    post_payment,
+    register_buyer,
+    request_invoice,
+)
+from tests.support.platform import EVENT, local_today, person, strong_key
 from veltrix.ports.members import Role
 
 BOOKS = "/console/finances/books"
@@ -18,10 +26,10 @@ BOOKS = "/console/finances/books"
 
 async def test_an_organizer_sets_up_invoices_and_writes_one():
     """The form reports missing details. The invoice then appears on the person's page and in the books."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(**TAXED)
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(**TAXED)
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         owner = await browser()
         await owner.open("/console/invoices")
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
@@ -61,21 +69,21 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
 
 async def test_a_dialog_changes_only_its_own_details():
     """If a change needs more, such as an address for invoices, the whole form asks for it."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
 
         async def submit_dialog(part, fields):
             await owner.open(f"/console/invoices?part={part}")
             await owner.send(fields)
-            return (await house.organizer.get("/v1/invoice-details")).json()
+            return (await platform.organizer.get("/v1/invoice-details")).json()
 
         before = (
-            await house.organizer.put("/v1/invoice-details", json=SELLER | {"region": "Hamburg"})
+            await platform.organizer.put("/v1/invoice-details", json=SELLER | {"region": "Hamburg"})
         ).json()
         assert await submit_dialog("note", {"note": "Thank you"}) == before | {"note": "Thank you"}
         assert (await submit_dialog("tax", {"vat_id": ""}))["vat_id"] == before["vat_id"]
         assert re.findall(r'<input id="(\w+)"', owner.page.text) == ["vat_id", "tax_number", "registration"]
-        await house.organizer.put(
+        await platform.organizer.put(
             "/v1/invoice-details", json={"name": "Club", "receipts": True, "note": "Hi"}
         )
         assert (await submit_dialog("vat", {}))["receipts"]
@@ -83,28 +91,28 @@ async def test_a_dialog_changes_only_its_own_details():
         await owner.send(
             {name: SELLER[name] for name in ("name", "street", "postal_code", "city", "country", "vat_id")}
         )
-        after = (await house.organizer.get("/v1/invoice-details")).json()
+        after = (await platform.organizer.get("/v1/invoice-details")).json()
         assert (after["receipts"], after["note"]) == (False, "Hi")
 
 
 async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
         terms = {"payment": {"transfer": BANK}, "pools": [{"key": "main", "capacity": 9}]}
-        event = await house.open_event(**(TAXED | terms))
+        event = await platform.open_event(**(TAXED | terms))
         ids = []
         for name in ("Ada", "Bo"):
-            order = (await house.register(event, person(name, 2) | {"invoice": {}})).json()
+            order = (await platform.register(event, person(name, 2) | {"invoice": {}})).json()
             ids.append(order["registration"]["id"])
-        added = await house.organizer.post(
+        added = await platform.organizer.post(
             f"/v1/registrations/{ids[1]}/seats",
             json={"category": "std"},
             headers={"idempotency-key": strong_key()},
         )
         assert added.status_code == 200, added.text
-        await paid(house, ids[1], 35700)
-        await books(house, f"{local_today():%Y-%m}")
+        await post_payment(platform, ids[1], 35700)
+        await books(platform, f"{local_today():%Y-%m}")
         treasurer = await browser()
         rows = [row for row in (await treasurer.open(BOOKS)).split("<tr>") if "PARTY-" in row]
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [
@@ -114,23 +122,25 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         path = f"/console/events/{event}/people"
         assert 'value="remind"' in await treasurer.open(f"{path}/{ids[0]}")
         assert "Add the address" in await treasurer.open(f"{path}/{ids[1]}")
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         assert 'value="remind"' not in await treasurer.open(f"{path}/{ids[0]}")
 
 
 async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
         ticket = TAXED["categories"][0] | {"tax_percent": 0}
-        await house.open_event(**(TAXED | {"categories": [ticket]}))
+        await platform.open_event(**(TAXED | {"categories": [ticket]}))
         owner = await browser()
         await owner.open("/console/invoices")
         text = await owner.send(SELLER | {"action": "save"})
         assert "has no VAT, and invoices must say why" in text
         reason = "No VAT under § 19 UStG."
         assert reason in await owner.send(SELLER | {"action": "save", "exempt": reason})
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        draft = (await house.organizer.post("/v1/events", json=EVENT | TAXED | {"slug": "next"})).json()["id"]
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        draft = (await platform.organizer.post("/v1/events", json=EVENT | TAXED | {"slug": "next"})).json()[
+            "id"
+        ]
         path = f"/console/events/{draft}/opening"
         await owner.open(path)
         answers = {"tax": "none", "returning": "no", "address": "Quay Street 1", "name": "Harbour"}
@@ -138,7 +148,7 @@ async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
         assert "a reason why none is due" in await owner.send(answers, path)
         await owner.send(answers | {"exempt": reason}, path)
         assert owner.page.url.query == b"done=event_open", owner.page.text
-        details = (await house.organizer.get("/v1/invoice-details")).json()
+        details = (await platform.organizer.get("/v1/invoice-details")).json()
         assert (details["exempt"], details["street"]) == (reason, SELLER["street"])
 
 
@@ -146,30 +156,30 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
     """Choosing receipts declares that no VAT is charged, yet they would show it."""
     food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
     for taxes, refused in (({"tax_percent": 19}, True), ({"tax_parts": [food]}, True), ({}, False)):
-        async with a_console() as (house, _, browser):
-            await house.adopted()
+        async with running_console() as (platform, _, browser):
+            await platform.adopted()
             ticket = TAXED["categories"][0] | {"tax_percent": 0} | taxes
-            await house.open_event(**(TAXED | {"categories": [ticket]}))
+            await platform.open_event(**(TAXED | {"categories": [ticket]}))
             owner = await browser()
             await owner.open("/console/invoices")
             text = await owner.send(SELLER | {"action": "save", "receipts": "1"})
             assert ("has VAT, and receipts would show it" in text) == refused
-            assert (await house.organizer.get("/v1/invoice-details")).is_success != refused
+            assert (await platform.organizer.get("/v1/invoice-details")).is_success != refused
 
 
 async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
     """Receipts can still get VAT through the API or a rate that is entered later."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event, owner = await house.open_event(**TAXED), await browser()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event, owner = await platform.open_event(**TAXED), await browser()
         pages = [f"/console/events/{event}/vat"]
         for receipts in (False, True):
-            await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
+            await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
             for page in pages:
                 assert ("Receipts show the VAT that you enter" in await owner.open(page)) == receipts
             assert ("receipts show it" in await owner.open("/console/invoices")) == receipts
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
-        await paid(house, registration_id, 11900)
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        await post_payment(platform, registration_id, 11900)
         path = f"/console/events/{event}/people/{registration_id}"
         texts = [await owner.open(path), await owner.open(f"{path}/invoices"), await owner.send({})]
         assert ["Create receipt" in html for html in texts] == [True, True, False]
@@ -179,42 +189,44 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
 
 
 async def test_viewer_sees_invoice_details_but_no_forms():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(**TAXED)
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(**TAXED)
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         bob = await browser(Role.VIEWER)
         assert "Set up invoices" not in await bob.open("/console/invoices")
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
         page = await bob.open("/console/invoices?part=seller")
         assert ("Quay Street 1" in page, "part=" in page, "<form" in page) == (True, False, False)
         assert "Create invoice" not in await bob.open(f"/console/events/{event}/people/{registration_id}")
 
 
 async def test_person_page_shows_refund_account_when_money_is_owed():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(**(TAXED | {"payment": {"transfer": BANK}}))
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
-        await paid(house, registration_id, 12000)
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(**(TAXED | {"payment": {"transfer": BANK}}))
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        await post_payment(platform, registration_id, 12000)
         treasurer = await browser()
         path = f"/console/events/{event}/people/{registration_id}"
         assert "They have not entered an account yet." in await treasurer.open(path)
         account = {"account_holder": "Ada Loewe", "iban": "DE89370400440532013000"}
-        await house.organizer.put(f"/v1/registrations/{registration_id}/refund-account", json=account)
+        await platform.organizer.put(f"/v1/registrations/{registration_id}/refund-account", json=account)
         text = await treasurer.open(path)
         assert account["iban"] in text
         assert "Ada Loewe" in text
 
 
 async def test_an_invoice_with_a_lost_key_is_not_called_expired():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        event, member = await house.open_event(**TAXED), await browser()
-        registration, link = await registered(house, event)
-        await invoiced(house, link)
-        await house.vault.destroy([(await house.ledger.registration(registration)).invoices[0].box.key_id])
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        event, member = await platform.open_event(**TAXED), await browser()
+        registration, link = await register_buyer(platform, event)
+        await request_invoice(platform, link)
+        await platform.vault.destroy(
+            [(await platform.ledger.registration(registration)).invoices[0].box.key_id]
+        )
         page = await member.open(f"/console/events/{event}/people/{registration}")
         assert "its encryption key is missing" in page
         assert "retention period" not in page

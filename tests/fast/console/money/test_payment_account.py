@@ -5,21 +5,21 @@ The provider "practice" is test mode, in which no real money moves.
 
 from __future__ import annotations
 
-from tests.support.console.browsing import a_console
-from tests.support.house import strong_key
+from tests.support.console.browsing import running_console
+from tests.support.platform import strong_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 
 async def test_console_guides_from_test_mode_to_a_real_provider():
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}})
-        order = (await house.register(event)).json()
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(payment={"online": {}})
+        order = (await platform.register(event)).json()
         path = f"/v1/registrations/{order['link']}/online-payments"
-        payment = await house.public.post(path, json={}, headers={"idempotency-key": strong_key()})
-        await house.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
-        await house.public.get(f"/r/{order['link']}/paid")
+        payment = await platform.public.post(path, json={}, headers={"idempotency-key": strong_key()})
+        await platform.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
+        await platform.public.get(f"/r/{order['link']}/paid")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}")
         assert "Test mode. No real money moves." in text
@@ -37,35 +37,35 @@ async def test_console_guides_from_test_mode_to_a_real_provider():
 async def test_switching_to_test_key_during_a_sale_needs_confirmation():
     """With a test key, tickets would be valid without real payment."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
         owner, page = await browser(), "/console/payment-account"
         live = {"provider": "stripe", "secret": "rk_live_1"}
-        assert not (await house.organizer.put("/v1/payment-account", json=live)).json()["test"]
-        await house.open_event(payment={"online": {}})
+        assert not (await platform.organizer.put("/v1/payment-account", json=live)).json()["test"]
+        await platform.open_event(payment={"online": {}})
         await owner.open(page)
         test = {"provider": "stripe", "secret": "rk_test_1"}
         text = await owner.send(test)
         assert "tickets are on sale: Party" in text
         assert "rk_test_1" not in text
-        assert not (await house.organizer.get("/v1/payment-account")).json()["test"]
+        assert not (await platform.organizer.get("/v1/payment-account")).json()["test"]
         await owner.send(test | {"test": "1"})
-        assert (await house.organizer.get("/v1/payment-account")).json()["test"]
+        assert (await platform.organizer.get("/v1/payment-account")).json()["test"]
 
 
 async def test_the_page_says_whether_the_signing_secret_is_checked():
     """Only an incoming webhook verifies the secret."""
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
         owner, page = await browser(), "/console/payment-account"
         account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
-        await house.organizer.put("/v1/payment-account", json=account)
+        await platform.organizer.put("/v1/payment-account", json=account)
         assert "The next payment will test it." in await owner.open(page)
-        await house.public.post("/payment-notices/stripe/acme", content="pay_" + "1" * 32)
+        await platform.public.post("/payment-notices/stripe/acme", content="pay_" + "1" * 32)
         assert "Working" in await owner.open(page)
 
 
 async def test_removing_account_needs_confirmation_that_shows_no_secret():
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
         owner, page = await browser(), "/console/payment-account"
         for account, question in (
             (
@@ -77,26 +77,26 @@ async def test_removing_account_needs_confirmation_that_shows_no_secret():
                 "Remove the account? Online payments and refunds stop",
             ),
         ):
-            await house.organizer.put("/v1/payment-account", json=account)
+            await platform.organizer.put("/v1/payment-account", json=account)
             await owner.open(page)
             confirmation = await owner.client.post(
                 page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"}
             )
             assert "rk_2" not in confirmation.text
-            assert (await house.organizer.get("/v1/payment-account")).status_code == 200
+            assert (await platform.organizer.get("/v1/payment-account")).status_code == 200
             await owner.send({"action": "remove"}, page)
-            assert owner.asked.startswith(question)
-            assert (await house.organizer.get("/v1/payment-account")).status_code == 409
+            assert owner.confirmation.startswith(question)
+            assert (await platform.organizer.get("/v1/payment-account")).status_code == 409
 
 
 async def test_each_dialog_of_the_account_keeps_the_other_parts():
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
         owner, dialog = await browser(), "/console/payment-account?provider=stripe"
 
         async def submit_dialog(part, fields):
             await owner.open(f"{dialog}&part={part}")
             await owner.send(fields)
-            account = (await house.organizer.get("/v1/payment-account")).json()
+            account = (await platform.organizer.get("/v1/payment-account")).json()
             return account["methods"], account["notice_secret_set"]
 
         assert await submit_dialog("key", {"secret": "rk_test_1"}) == (["card"], False)
@@ -104,21 +104,21 @@ async def test_each_dialog_of_the_account_keeps_the_other_parts():
         assert await submit_dialog("methods", {"stripe.paypal": "1"}) == (["paypal"], False)
         assert await submit_dialog("webhook", {"notice_secret": "whsec_1"}) == (["paypal"], True)
         assert await submit_dialog("key", {"secret": "rk_test_2"}) == (["paypal"], True)
-        address = (await house.organizer.get("/v1/payment-account")).json()["notice_url"]
+        address = (await platform.organizer.get("/v1/payment-account")).json()["notice_url"]
         assert f'data-copy="{address}"' in await owner.open(f"{dialog}&part=webhook")
 
 
 async def test_payouts_without_an_account_lead_to_its_setup():
     """The finances page links to payouts even when there is no account."""
-    async with a_console() as (_, _, browser):
+    async with running_console() as (_, _, browser):
         assert "Take payments online" in await (await browser()).open("/console/payment-account/payouts")
 
 
 async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back():
     """This flow skips the account page, which would otherwise point out the missing webhook."""
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
-        await house.adopted()
-        owner, event = await browser(), f"/console/events/{await house.open_event()}"
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
+        await platform.adopted()
+        owner, event = await browser(), f"/console/events/{await platform.open_event()}"
         path = f"/console/payment-account?back={event}"
         assert f'action="{path}"' in await owner.open(f"{path}&provider=stripe")
         assert 'name="notice_secret"' in await owner.send({"secret": "rk_test_1"}, path)
@@ -127,8 +127,8 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
 
 
 async def test_ending_test_mode_is_confirmed_as_such():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         owner = await browser()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         await owner.open("/console/payment-account")
         assert "Test mode has ended." in await owner.send({"action": "remove"})

@@ -15,19 +15,32 @@ from datetime import timedelta
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
-from tests.support.house import POLL_S, local_today, person, strong_key
 from tests.support.invoices.business import BANK, books
-from tests.support.payments.questions import Desk
-from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid, refund_recorded
-from tests.support.payments.shop import begun, bought, eventually, noticed
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.questions import EventPaymentsClient
+from tests.support.payments.refund_files import IBAN, RefundFileClient
+from tests.support.payments.refunds import (
+    BO,
+    STEPS,
+    buy_online,
+    cancel_as_attendee,
+    fail_first_refund,
+    wait_for_recorded_refund,
+    wait_for_refund,
+)
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    send_payment_webhook,
+    start_online_payment,
+)
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import POLL_S, local_today, person, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.changes import letters
+from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import registration as registration_of
-from tests.support.series.series import a_series
+from tests.support.series.series import create_weekly_series
 from tests.support.site.order_page import read, sums
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
@@ -44,9 +57,11 @@ async def refund_dialog(browser) -> str:
 
 
 async def test_unmatched_payments_are_accepted_split_or_dismissed():
-    async with a_console() as (house, _, browser):
-        desk = Desk(house, await house.open_event(**TERMS))
-        ada, bo, cleo = [await paid_by_transfer(house, desk.event, name) for name in ("Ada", "Bo", "Cleo")]
+    async with running_console() as (platform, _, browser):
+        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada, bo, cleo = [
+            await order_by_transfer(platform, desk.event, name) for name in ("Ada", "Bo", "Cleo")
+        ]
         await desk.send(f"{ada['payment']['reference']};24,00", "Donation;13,00")
         owner, path = await browser(), f"/console/events/{desk.event}/payments"
         text = await owner.open(path)
@@ -77,10 +92,10 @@ async def test_unmatched_payments_are_accepted_split_or_dismissed():
 
 async def test_manual_payment_records_date_and_method_and_can_be_undone():
     """After the undo, the buyer sees an amount due rather than a refund."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(payment={"transfer": BANK})
-        order = (await house.register(event, person("Ada"))).json()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(payment={"transfer": BANK})
+        order = (await platform.register(event, person("Ada"))).json()
         ada, path = await browser(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         today = local_today()
@@ -90,28 +105,28 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
         day = today.replace(day=1) - timedelta(days=1)
         text = await ada.send(paid | {"day": f"{day}"}, path)
         assert f"by bank transfer, {day.day}\N{NO-BREAK SPACE}{day:%b}" in text
-        with zipfile.ZipFile(io.BytesIO(await books(house, f"{day:%Y-%m}"))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await books(platform, f"{day:%Y-%m}"))) as archive:
             book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{day:%Y-%m}.xlsx")))
         _, [moved_on, _, payer, _, method, *_] = book.get_sheet_by_index(1).to_python()
         assert (moved_on, payer, method) == (day, "Ada", "by bank transfer")
         assert "Undo payment of €25" in text
         text = await ada.send({"action": "take_back", "amount": "25.00"}, path)
-        assert ada.asked.startswith("Undo the payment of €25 by Ada?")
+        assert ada.confirmation.startswith("Undo the payment of €25 by Ada?")
         assert "Undo payment" not in text
-        page = (await house.public.get(f"/r/{order['link']}?lang=en")).text
+        page = (await platform.public.get(f"/r/{order['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}
         second_undo = {"amount_minor": -2500, "mistaken": True}
-        refused = await house.organizer.post(
+        refused = await platform.organizer.post(
             f"/v1/registrations/{order['registration']['id']}/payments", json=second_undo
         )
         assert refused.json()["type"].endswith("payment_refused")
 
 
 async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
-    async with a_console() as (house, _, browser):
-        desk = Desk(house, await house.open_event(**TERMS))
-        ada = await paid_by_transfer(house, desk.event, "Ada")
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
+    async with running_console() as (platform, _, browser):
+        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, desk.event, "Ada")
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
         await desk.send(f"{ada['payment']['reference']};25,00")
         owner = await browser()
         text = await owner.open(f"/console/events/{desk.event}/payments")
@@ -122,8 +137,8 @@ async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
 
 
 async def test_viewer_sees_unmatched_payments_without_actions():
-    async with a_console() as (house, _, browser):
-        desk = Desk(house, await house.open_event(**TERMS))
+    async with running_console() as (platform, _, browser):
+        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
         await desk.send("Donation;13,00")
         bob = await browser(Role.VIEWER)
         text = await bob.open(f"/console/events/{desk.event}/payments")
@@ -133,9 +148,9 @@ async def test_viewer_sees_unmatched_payments_without_actions():
 
 async def test_statement_preview_shows_sums_and_records_nothing():
     """When uploaded to another event, the preview links to the matching event."""
-    async with a_console() as (house, _, browser):
-        desk = Desk(house, await house.open_event(**TERMS))
-        ada = await paid_by_transfer(house, desk.event, "Ada")
+    async with running_console() as (platform, _, browser):
+        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, desk.event, "Ada")
         owner, path = await browser(), f"/console/events/{desk.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = f"Date,Amount,Purpose\n2031-01-02,25.00,{ada['payment']['reference']}\n".encode()
@@ -152,8 +167,8 @@ async def test_statement_preview_shows_sums_and_records_nothing():
             path, data=fields | {"action": "check", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
         assert "No new payments" in repeated.text and "Record payments" not in repeated.text
-        other = await house.open_event(**TERMS, slug="spring")
-        await a_series(house, event=desk.event)
+        other = await platform.open_event(**TERMS, slug="spring")
+        await create_weekly_series(platform, event=desk.event)
         response = await owner.client.post(
             f"/console/events/{other}/files",
             data=fields | {"action": "check", "kind": "payments"},
@@ -165,17 +180,19 @@ async def test_statement_preview_shows_sums_and_records_nothing():
 async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer():
     provider = SimulatedProvider()
     provider.refunds_arrive = False
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        order = (await house.register(event, person("Ada"))).json()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        order = (await platform.register(event, person("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
-        response = await house.public.post(
+        response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
         provider.pay(response.json()["id"])
-        await house.public.get(f"/r/{link}/paid")
+        await platform.public.get(f"/r/{link}/paid")
         ada = await browser()
         page = f"/console/events/{event}/people/{registration}"
         await ada.open(page)
@@ -186,22 +203,22 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
             "key": strong_key(),
         }
         assert "The refund is on its way." in await ada.send(refund_form, page)
-        assert ada.asked.startswith("Refund €5 to Ada?")
+        assert ada.confirmation.startswith("Refund €5 to Ada?")
         assert provider.page_of(response.json()["id"]).refunded_minor == 500
-        balance = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
+        balance = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "payment"
         ]
         assert (balance["paid_minor"], balance["due_minor"]) == (2000, 0), "the ticket stays, and costs less"
-        await house.service.features.online_payments.work.run_round()  # reads the refund back
+        await platform.service.features.online_payments.work.run_round()  # reads the refund back
         assert "Up to €20<" in await ada.open(page), "no more is left to give back"
         text = await ada.open(page)
         assert "€5 is being refunded" in text
         assert "Payment refunded" in text
-        stored = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+        stored = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         seat = stored["seats"][0]["number"]
         contact = {"name": "Bo", "email": "bo@example.org"}
         path = f"/v1/registrations/{registration}/transfer"
-        assert (await house.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
+        assert (await platform.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
         page = f"/console/events/{event}/people/{received_id(registration, seat)}"
         text = await ada.open(page)
         assert "The refund goes to whoever bought it" in await refund_dialog(ada)
@@ -212,17 +229,19 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
 
 async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        events = [await house.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        events = [await platform.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
         links = [
             booked_date["link"]
-            for booked_date in (await book(house, booking(events, payment="online"))).json()["dates"]
+            for booked_date in (await book(platform, booking(events, payment="online"))).json()["dates"]
         ]
-        provider.pay((await begun(house, links[0]))["id"])
-        await house.public.get(f"/r/{links[0]}/paid")
-        last = await registration_of(house, links[1])
+        provider.pay((await start_online_payment(platform, links[0]))["id"])
+        await platform.public.get(f"/r/{links[0]}/paid")
+        last = await registration_of(platform, links[1])
         member = await browser()
         await member.open(f"/console/events/{last['event']}/people/{last['id']}")
         text = await refund_dialog(member)
@@ -232,22 +251,24 @@ async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
 async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
     """The provider may also report its fee late."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        order = (await house.register(event, person("Ada"))).json()
-        response = await house.public.post(
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        order = (await platform.register(event, person("Ada"))).json()
+        response = await platform.public.post(
             f"/v1/registrations/{order['link']}/online-payments",
             json={},
             headers={"idempotency-key": strong_key()},
         )
         payment = response.json()["id"]
         provider.pay(payment)
-        await house.public.get(f"/r/{order['link']}/paid")
+        await platform.public.get(f"/r/{order['link']}/paid")
         body = {"payment": payment, "amount_minor": 500}
         path = f"/v1/registrations/{order['registration']['id']}/refunds"
-        refund = (await house.organizer.post(path, json=body)).json()["refunds"][0]["id"]
+        refund = (await platform.organizer.post(path, json=body)).json()["refunds"][0]["id"]
         owner, overview, payments_path = (
             await browser(),
             f"/console/events/{event}",
@@ -257,11 +278,11 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
         page = provider.page_of(payment)
         page.disputed, page.fee_minor = True, 55
         provider.fail_refund(refund)
-        await house.public.post("/payment-notices/stripe/acme", content=payment)
+        await platform.public.post("/payment-notices/stripe/acme", content=payment)
         async with asyncio.timeout(20):
             while "1 refund failed" not in await owner.open(overview):  # noqa: ASYNC110 - pages have no event to wait for
                 await asyncio.sleep(POLL_S)
-        listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        listed = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert (listed[0]["fee_minor"], listed[0]["disputed"]) == (55, True)
         text = await owner.open(payments_path)
         assert "has disputed this payment" in text and "The refund of €5 failed" in text
@@ -272,74 +293,78 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
 
 async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}}, **STEPS)
-        registration, link, payment = await paid(house, provider, event)
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}}, **STEPS)
+        registration, link, payment = await buy_online(platform, provider, event)
         page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
 
         async def set_chargeback(minor):
             page.disputed, page.withdrawn_minor = True, minor
-            await noticed(house, payment)
+            await send_payment_webhook(platform, payment)
 
             async def is_recorded():
-                books = (await house.organizer.get(f"/v1/events/{event}/payment-books")).json()
+                books = (await platform.organizer.get(f"/v1/events/{event}/payment-books")).json()
                 return books["items"][0]["withdrawn_minor"] == minor
 
             await eventually(is_recorded)
 
         async def refunds():
-            return (await house.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
+            return (await platform.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
 
-        assert "You get €12.50 back" in await read(house, f"/r/{link}/cancel")
+        assert "You get €12.50 back" in await read(platform, f"/r/{link}/cancel")
         await set_chargeback(2500)
-        text = await read(house, f"/r/{link}/cancel")
+        text = await read(platform, f"/r/{link}/cancel")
         assert "isn’t refunded a second time" in text and "You get €" not in text
         body = {"payment": payment, "amount_minor": 1250}
-        assert (await house.organizer.post(f"{path}/refunds", json=body)).is_client_error
-        await give_back(house, link)
+        assert (await platform.organizer.post(f"{path}/refunds", json=body)).is_client_error
+        await cancel_as_attendee(platform, link)
 
         async def is_offset():
-            balance = (await house.organizer.get(path)).json()["registration"]["payment"]
+            balance = (await platform.organizer.get(path)).json()["registration"]["payment"]
             return balance.get("charged_back_minor") == 1250
 
         await eventually(is_offset)
-        assert "€25 charged back" in await read(house, f"/r/{link}")
+        assert "€25 charged back" in await read(platform, f"/r/{link}")
         assert (await refunds(), page.refunded_minor) == ([], 0)
         text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
         assert "refund nothing" in text and "Send the money, then" not in text
         await set_chargeback(0)
-        await gone_back(provider, payment, 1250)
+        await wait_for_refund(provider, payment, 1250)
 
 
 async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
         path, owner = f"/v1/events/{event}", await browser()
         (_, _, good), (_, _, disputed), (cy, _, closed) = [
-            await paid(house, provider, event, name) for name in ("Ada", "Bo", "Cy")
+            await buy_online(platform, provider, event, name) for name in ("Ada", "Bo", "Cy")
         ]
         body = {"payment": closed, "amount_minor": 500, "accept_less": True}
-        refunded = await house.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
-        await gone_back(provider, closed, 500)
+        refunded = await platform.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
+        await wait_for_refund(provider, closed, 500)
         assert provider.fail_refund(refunded.json()["refunds"][0]["id"])
         page = provider.page_of(disputed)
         page.disputed, page.withdrawn_minor = True, 2500
         for payment in (disputed, closed):
-            await noticed(house, payment)
+            await send_payment_webhook(platform, payment)
 
         async def both_are_listed():
-            return len((await house.organizer.get(f"{path}/online-payment-problems")).json()["items"]) == 2
+            return len((await platform.organizer.get(f"{path}/online-payment-problems")).json()["items"]) == 2
 
         await eventually(both_are_listed)
-        await house.organizer.post(f"{path}/online-payment-problems/{disputed}/dismiss")
+        await platform.organizer.post(f"{path}/online-payment-problems/{disputed}/dismiss")
 
         async def preview(**order):
-            job = await house.organizer.post(f"{path}/actions", json=order)
+            job = await platform.organizer.post(f"{path}/actions", json=order)
             return await owner.open(f"/console/events/{event}/jobs/{job.json()['id']}")
 
         text = await preview(action="return_part", percent=10)
@@ -349,15 +374,15 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
             f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
         )
         assert "€45 (orders: 2)" in confirmation.text and "Another €30 is not sent" in confirmation.text
-        await house.organizer.post(f"{path}/cancel")
+        await platform.organizer.post(f"{path}/cancel")
         text = await preview(action="return_part", percent=10)
         assert "In total, €4.50 is refunded" in text and "Another €2.50 is not sent" in text
         assert "You keep the rest" in text and "stay valid" not in text
         text = await preview(action="return_money")
         assert "In total, €45 is refunded" in text and "Another €30 is not sent" in text
         await owner.send({"action": "begin"})
-        await gone_back(provider, good, 2500)
-        await gone_back(provider, closed, 2000)
+        await wait_for_refund(provider, good, 2500)
+        await wait_for_refund(provider, closed, 2000)
         assert page.refunded_minor == 0
 
 
@@ -380,12 +405,12 @@ def test_refund_failure_codes_are_translated_into_plain_text(detail, expected):
 
 
 async def test_payment_after_cancellation_is_undecided_until_refund_is_granted():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(**TERMS)
-        ada = await paid_by_transfer(house, event, "Ada")
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(**TERMS)
+        ada = await order_by_transfer(platform, event, "Ada")
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
         owner, pages = await browser(), (f"people/{ada['id']}", "people?payment=refund_owed")
         for is_decided in (False, True):
             text = await owner.open(f"/console/events/{event}/payments")
@@ -394,25 +419,31 @@ async def test_payment_after_cancellation_is_undecided_until_refund_is_granted()
                 text = await owner.open(f"/console/events/{event}/{page}")
                 assert ("€25 to refund" in text) == is_decided, page
                 assert ("undecided" in text.lower()) != is_decided, page
-            await house.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
+            await platform.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
 
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
 async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rules):
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}, rules_version=rules) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        registration, _, payment = await paid(house, provider, event)
+    async with running_console(payment_providers={"stripe": provider}, rules_version=rules) as (
+        platform,
+        _,
+        browser,
+    ):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        registration, _, payment = await buy_online(platform, provider, event)
         path = f"/v1/registrations/{registration}"
-        await house.organizer.post(f"{path}/transfer", json=BO)
-        await house.organizer.post(f"{path}/cancel")
-        await house.organizer.post(f"{path}/money-returns", json={})
-        await gone_back(provider, payment, 2500)
-        await failed(house, provider, event, payment)
-        holder = (await house.public.get(f"/r/{house.signer.link(registration, 2)}?lang=en")).text
+        await platform.organizer.post(f"{path}/transfer", json=BO)
+        await platform.organizer.post(f"{path}/cancel")
+        await platform.organizer.post(f"{path}/money-returns", json={})
+        await wait_for_refund(provider, payment, 2500)
+        await fail_first_refund(platform, provider, event, payment)
+        holder = (await platform.public.get(f"/r/{platform.signer.link(registration, 2)}?lang=en")).text
         assert ("Order cancelled" in holder, "your card" in holder, sums(holder)) == (True, False, {})
         owner, payments_path = await browser(), f"/console/events/{event}/payments"
         page, payer_note = (
@@ -428,46 +459,52 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
             text = await owner.open(page)
             assert payer_note in text and "refunded automatically" not in text
             return
-        assert "Record a refund of €25?" in owner.asked
-        assert "2 people get an e-mail." in owner.asked
+        assert "Record a refund of €25?" in owner.confirmation
+        assert "2 people get an e-mail." in owner.confirmation
         assert payer_note not in await owner.open(page)
-        direct = [to for to, _, text in letters(house) if "€25" in text and "refunded you directly" in text]
+        direct = [
+            to for to, _, text in series_mails(platform) if "€25" in text and "refunded you directly" in text
+        ]
         assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
 
 
 async def test_amount_due_after_partial_refund_can_be_waived():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        order = (await house.register(event, person("Ada"))).json()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        order = (await platform.register(event, person("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
-        response = await house.public.post(
+        response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
         provider.pay(response.json()["id"])
-        await house.public.get(f"/r/{link}/paid")
+        await platform.public.get(f"/r/{link}/paid")
         ada, page = await browser(), f"/console/events/{event}/people/{registration}"
         assert 'value="enough"' not in await ada.open(page)
         refund = {"payment": response.json()["id"], "amount_minor": 500}
         path = f"/v1/registrations/{registration}"
-        await house.organizer.post(f"{path}/refunds", json=refund, headers={"idempotency-key": strong_key()})
+        await platform.organizer.post(
+            f"{path}/refunds", json=refund, headers={"idempotency-key": strong_key()}
+        )
         assert 'value="enough"' in await ada.open(page)
         await ada.send({"action": "enough", "key": strong_key()}, page)
-        assert (await house.organizer.get(path)).json()["registration"]["payment"]["due_minor"] == 0
+        assert (await platform.organizer.get(path)).json()["registration"]["payment"]["due_minor"] == 0
 
 
 async def test_refunds_are_paid_with_bank_transfer_file():
-    async with a_console() as (house, _, browser):
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_console() as (platform, _, browser):
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
         await office.refund(ada, bo)
         owner, page = await browser(), f"/console/events/{office.event}/payments/refunds"
         assert page in await owner.open(f"/console/events/{office.event}/payments")
         assert "no account yet" in await owner.open(page)
         await owner.send({"action": "ask"}, page)
-        assert owner.asked.startswith("Ask people for their bank account? 1 person gets an e-mail.")
+        assert owner.confirmation.startswith("Ask people for their bank account? 1 person gets an e-mail.")
         await owner.open(page)
         text = await owner.send({"action": "make"}, page)
         assert "File with 1 transfer, €25" in text
@@ -476,7 +513,9 @@ async def test_refunds_are_paid_with_bank_transfer_file():
         assert (response.headers["content-type"], IBAN in response.text) == ("application/xml", True)
         await owner.open(page)
         await owner.send({"action": "sent", "file": file}, page)
-        assert owner.asked.startswith("Has the bank received the file for €25? 1 person gets an e-mail.")
+        assert owner.confirmation.startswith(
+            "Has the bank received the file for €25? 1 person gets an e-mail."
+        )
         assert (await office.due(ada), await office.due(bo)) == (0, -2500)
         bob = await browser(Role.VIEWER)
         assert 'name="action"' not in await bob.open(page)
@@ -484,12 +523,12 @@ async def test_refunds_are_paid_with_bank_transfer_file():
 
 async def test_the_sums_and_the_list_of_payments_agree():
     """Revenue is money received minus refunds, on the payments page and on the overview."""
-    async with a_console() as (house, _, browser):
-        desk = Desk(house, await house.open_event(**TERMS))
-        ada = await paid_by_transfer(house, desk.event, "Ada")
+    async with running_console() as (platform, _, browser):
+        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, desk.event, "Ada")
         for amount_minor in (5100, -2550):
             body = {"amount_minor": amount_minor}
-            paid = await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+            paid = await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
             assert paid.status_code == 200
         owner = await browser()
         text = await owner.open(f"/console/events/{desk.event}/payments")
@@ -508,38 +547,42 @@ async def test_the_sums_and_the_list_of_payments_agree():
 
 
 async def test_refund_due_is_shown_once_for_several_payments():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**TERMS)
-        ada = await paid_by_transfer(house, event, "Ada")
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**TERMS)
+        ada = await order_by_transfer(platform, event, "Ada")
         for _ in range(2):
-            await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
+            await platform.organizer.post(
+                f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500}
+            )
         text = await (await browser()).open(f"/console/events/{event}/payments")
         assert text.count("€25 to refund") == 1
 
 
 async def test_cash_refund_does_not_link_to_bank_transfer_file():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(payment={"at_door": True}), await browser()
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(payment={"at_door": True}), await browser()
         assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
-        ada = (await house.register(event, person())).json()["registration"]
+        ada = (await platform.register(event, person())).json()["registration"]
         path = f"/v1/registrations/{ada['id']}"
-        await house.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
         text = await owner.open(f"/console/events/{event}/payments")
         assert ("€25 to refund" in text, "/payments/refunds" in text) == (True, False)
 
 
 async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}}, returning=True)
-        buyer, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}}, returning=True)
+        buyer, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        await house.public.get(f"/r/{link}/paid")
-        assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
-        page = (await house.public.get(f"/r/{link}")).text
+        await platform.public.get(f"/r/{link}/paid")
+        assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
+        page = (await platform.public.get(f"/r/{link}")).text
         assert sums(page) == {"Paid": "€25.00", "Not decided yet": "€25.00"}
 
         owner = await browser()
@@ -547,7 +590,7 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
         assert "Send the money, then" not in text
         assert "Keep as fee" in text
         text = await owner.send({"action": "return", "amount": "25.00"})
-        assert "What was paid online leaves your account at the payment provider." in owner.asked
+        assert "What was paid online leaves your account at the payment provider." in owner.confirmation
         assert "The refund is granted." in text
         assert "Keep as fee" not in text
 
@@ -559,13 +602,15 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
 
 async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
-        event = await house.open_event(payment={"online": {}})
-        _, link = await bought(house, event)
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        _, link = await create_held_order(platform, event)
         monkeypatch.setattr(provider, "open", _refused)
-        paid = await house.public.post(f"/r/{link}/pay", data={"key": strong_key()}, follow_redirects=True)
+        paid = await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()}, follow_redirects=True)
         assert "The payment page couldn’t be opened." in paid.text
         owner, page = await browser(), f"/console/events/{event}"
         text = await owner.open(page)
@@ -573,7 +618,7 @@ async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
         assert "nobody pays real money, but the tickets are valid" in text
         assert "api_key_expired" in await owner.open(f"{page}/payments/online")
         monkeypatch.undo()
-        await begun(house, link)
+        await start_online_payment(platform, link)
         assert "refused the last online payment" not in await owner.open(page)
 
 
@@ -583,58 +628,67 @@ async def _refused(*_):
 
 async def test_invalid_refund_amount_is_refused_before_confirmation():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        buyer, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        buyer, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        await house.public.get(f"/r/{link}/paid")
+        await platform.public.get(f"/r/{link}/paid")
         owner = await browser()
         await owner.open(f"/console/events/{event}/people/{buyer}")
         for amount in ("100.00", "some", "0", "-3"):
             text = await owner.send({"action": "give_back", "payment": payment, "amount": amount})
-            assert (owner.asked, 'id="amount-error"' in text) == ("", True), amount
+            assert (owner.confirmation, 'id="amount-error"' in text) == ("", True), amount
         await owner.send({"action": "give_back", "payment": payment, "amount": "3"})
-        assert owner.asked.startswith("Refund €3 to Ada?")
+        assert owner.confirmation.startswith("Refund €3 to Ada?")
 
 
 async def test_buyer_of_cancelled_event_sees_refund_as_undecided_until_granted():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, _):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        buyer, link = await bought(house, event)
-        provider.pay((await begun(house, link))["id"])
-        await house.public.get(f"/r/{link}/paid")
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, _):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        buyer, link = await create_held_order(platform, event)
+        provider.pay((await start_online_payment(platform, link))["id"])
+        await platform.public.get(f"/r/{link}/paid")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         undecided = "The organizer has yet to decide on a refund."
-        assert undecided in (await house.public.get(f"/r/{link}")).text
-        assert (await house.organizer.post(f"/v1/registrations/{buyer}/money-returns", json={})).is_success
-        assert undecided not in (await house.public.get(f"/r/{link}")).text
+        assert undecided in (await platform.public.get(f"/r/{link}")).text
+        assert (await platform.organizer.post(f"/v1/registrations/{buyer}/money-returns", json={})).is_success
+        assert undecided not in (await platform.public.get(f"/r/{link}")).text
 
 
 async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**TERMS)
-        ada = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**TERMS)
+        ada = (await platform.register(event, person("Ada") | {"payment": "transfer"})).json()
         registration, owner = ada["registration"]["id"], await browser()
         person_path = f"/console/events/{event}/people/{registration}"
-        await house.organizer.post(f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000})
-        await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert "Total €10 " in await read(house, f"/r/{ada['link']}/details")
+        await platform.organizer.post(
+            f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000}
+        )
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        assert "Total €10 " in await read(platform, f"/r/{ada['link']}/details")
         for typed, keeps in (("4", True), ("6", False)):
             await owner.open(person_path)
             await owner.send({"action": "paid", "amount": typed, "refund": "1"}, person_path)
-            assert owner.asked.startswith("Record a refund") and ("you keep the rest" in owner.asked) is keeps
+            assert (
+                owner.confirmation.startswith("Record a refund")
+                and ("you keep the rest" in owner.confirmation) is keeps
+            )
 
 
 async def test_nobody_owes_anything_for_a_cancelled_event():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(payment={"at_door": True})
-        ada = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(payment={"at_door": True})
+        ada = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
         event_path, owner = f"/console/events/{event}", await browser()
         person_path = f"{event_path}/people/{ada['registration']['id']}"
 
@@ -643,9 +697,9 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
                 await owner.open(path)
                 for path in (event_path, f"{event_path}/payments", f"{event_path}/people", person_path)
             ]
-            pages.append((await house.public.get(f"/r/{ada['link']}")).text)
+            pages.append((await platform.public.get(f"/r/{ada['link']}")).text)
             path = f"/v1/events/{event}/export?format=readable"
-            book = CalamineWorkbook.from_filelike(io.BytesIO((await house.organizer.get(path)).content))
+            book = CalamineWorkbook.from_filelike(io.BytesIO((await platform.organizer.get(path)).content))
             headings, row = book.get_sheet_by_index(0).to_python()
             owed = ("Still owed", "Still owed", "€25 due", "Due", "to pay at the door")
             return [words in page for words, page in zip(owed, pages, strict=True)], dict(
@@ -654,14 +708,14 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
 
         shows_debt, row = await debt_indicators()
         assert (shows_debt, row["Status"], row["Still owed"]) == ([True] * 5, "Confirmed, not paid", 25)
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         shows_debt, row = await debt_indicators()
         assert (shows_debt, row["Status"], row["Still owed"]) == (
             [False] * 5,
             "Cancelled by the organizer",
             0,
         )
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
         )
         text = await owner.open(f"{event_path}/payments")
@@ -669,15 +723,15 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
 
 
 async def test_ending_test_mode_lists_events_with_only_online_payment():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(title="Ball", payment={"online": {}})
-        await house.open_event(title="Fair", payment={"online": {}, "at_door": True})
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(title="Ball", payment={"online": {}})
+        await platform.open_event(title="Fair", payment={"online": {}, "at_door": True})
         owner, page = await browser(), "/console/payment-account"
         await owner.open(page)
         await owner.send({"action": "remove"}, page)
-        assert "only online payments: Ball. Their sales stop until" in owner.asked
+        assert "only online payments: Ball. Their sales stop until" in owner.confirmation
         text = await owner.open(f"/console/events/{event}")
         assert "Nobody can pay online: no payment provider" in text
         assert "Needs you" in text
@@ -686,22 +740,24 @@ async def test_ending_test_mode_lists_events_with_only_online_payment():
 async def test_refund_promised_after_venue_change_cannot_be_kept():
     """Such refunds are automatic, and cancelling the moved event refunds everything."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        orders = [await bought(house, event, name) for name in ("Ada", "Bo")]
-        payments = [(await begun(house, link))["id"] for _, link in orders]
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        orders = [await create_held_order(platform, event, name) for name in ("Ada", "Bo")]
+        payments = [(await start_online_payment(platform, link))["id"] for _, link in orders]
         for (_, link), payment in zip(orders, payments, strict=True):
             provider.pay(payment)
-            await house.public.get(f"/r/{link}/paid")
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
+            await platform.public.get(f"/r/{link}/paid")
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
         ada = orders[0][0]
-        await house.organizer.post(f"/v1/registrations/{ada}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{ada}/cancel")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
         assert "Keep as fee" not in text
-        await refund_recorded(house, provider, payments[0], 2500)
+        await wait_for_recorded_refund(platform, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         confirmation = await owner.client.post(
             f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
@@ -711,7 +767,7 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
             "later buyers have no promise"
         )
         assert 'name="return_money" hidden>\n1</textarea>' in confirmation.text
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         text = await owner.open(f"/console/events/{event}/people/{orders[1][0]}")
         for label in ("Add a ticket", "Cancel ticket", "Pass on", "Cancel order", "Resend tickets"):
             assert label not in text
@@ -719,14 +775,14 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
 
 
 async def test_payments_before_and_after_event_cancellation_count_as_refundable():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event(payment={"transfer": BANK})
-        order = (await house.register(event, person("Ada"))).json()
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event(payment={"transfer": BANK})
+        order = (await platform.register(event, person("Ada"))).json()
         path = f"/v1/registrations/{order['registration']['id']}/payments"
-        await house.organizer.post(path, json={"amount_minor": 1000})
-        await house.organizer.post(f"/v1/events/{event}/cancel")
-        await house.organizer.post(path, json={"amount_minor": 1500})
+        await platform.organizer.post(path, json={"amount_minor": 1000})
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(path, json={"amount_minor": 1500})
         owner = await browser()
 
         async def is_counted():

@@ -1,13 +1,13 @@
 """Importing a bank statement whose columns or number format are not recognized."""
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import person
 
 UNKNOWN = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 
 
-async def sent(browser, event, name, content, action):
+async def upload_statement(browser, event, name, content, action):
     """Upload a bank statement and return the resulting page."""
     path = f"/console/events/{event}/payments/files"
     await browser.open(path)
@@ -19,11 +19,13 @@ async def sent(browser, event, name, content, action):
 
 
 async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**TERMS)
-        ada = (await house.register(event, person("Ada", payment="transfer"))).json()["registration"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**TERMS)
+        ada = (await platform.register(event, person("Ada", payment="transfer"))).json()["registration"]
         eve = await browser()
-        text = await sent(eve, event, "x.csv", UNKNOWN.format(ada["payment"]["reference"]), "check")
+        text = await upload_statement(
+            eve, event, "x.csv", UNKNOWN.format(ada["payment"]["reference"]), "check"
+        )
         assert "What do the columns mean?" in text
         assert "2026-05-04" in text
         chosen = {"column.A": "day", "column.B": "text", "column.D": ""}
@@ -32,14 +34,14 @@ async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
         assert "is not among the columns" in text
         for action, paid_minor in (("check", 0), ("record", 2500)):
             assert "€25.00" in await eve.send(chosen | {"column.C": "amount", "action": action})
-            after = (await house.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
+            after = (await platform.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
             assert after["payment"]["paid_minor"] == paid_minor
 
 
 async def test_ambiguous_amount_asks_for_decimal_separator():
-    async with a_console() as (house, _, browser):
-        event, eve = await house.open_event(**TERMS), await browser()
-        await sent(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")
+    async with running_console() as (platform, _, browser):
+        event, eve = await platform.open_event(**TERMS), await browser()
+        await upload_statement(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")
         text = await eve.send(
             {"column.A": "day", "column.B": "text", "column.C": "amount", "action": "check"}
         )

@@ -4,33 +4,35 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.support.console.browsing import a_console
-from tests.support.payments.refunds import paid
-from tests.support.payments.shop import TERMS, bought, came, eventually
+from tests.support.console.browsing import running_console
+from tests.support.payments.refunds import buy_online
+from tests.support.payments.shop import TERMS, create_held_order, eventually, wait_for_status
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState
 
 
 async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled():
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(**TERMS)
-        opening = provider.page_of((await paid(house, provider, event))[2]).opening
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(**TERMS)
+        opening = provider.page_of((await buy_online(platform, provider, event))[2]).opening
         for number, name in enumerate(("bo", "cleo", "dan")):
-            link = house.signer.link(f"reg_{number:032}", 1)
+            link = platform.signer.link(f"reg_{number:032}", 1)
             lost = replace(
                 opening, id=f"pay_{number:032}", email=f"{name}@example.org", success_url=f"/r/{link}/paid"
             )
             lost = replace(lost, amount_minor=4000) if name == "bo" else lost
             provider.pages[name] = Page(lost, ProviderPaymentState.PAID)
-        takeover = house.service.features.payment_takeover
+        takeover = platform.service.features.payment_takeover
         await takeover.request()
         await takeover.work.run_round()
 
         async def ids():
-            items = (await house.organizer.get("/v1/unaccounted-payments")).json()["items"]
+            items = (await platform.organizer.get("/v1/unaccounted-payments")).json()["items"]
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
         payments, owner, path = await eventually(ids), await browser(), "/console/finances/unaccounted"
@@ -38,13 +40,13 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
         assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)
         await owner.send({"payment": payments["cleo"], "action": "refund"})
-        assert owner.asked.startswith("Refund €25 to cleo@example.org?")
+        assert owner.confirmation.startswith("Refund €25 to cleo@example.org?")
         text = await owner.send({"payment": payments["dan"], "action": "handled"})
         assert ("cleo@" in text, "dan@" in text, "bo@" in text) == (False, False, True)
         assert (provider.pages["cleo"].refunded_minor, provider.pages["dan"].refunded_minor) == (2500, 0)
 
-        bo, _ = await bought(house, event, "Bo")
+        bo, _ = await create_held_order(platform, event, "Bo")
         assert "owes €25" in await owner.open(f"{path}?payment={payments['bo']}")
         await owner.send({"action": "assign"})
-        assert owner.asked.startswith("Refund €15 to bo@example.org?")
-        await came(house, bo, "confirmed")
+        assert owner.confirmation.startswith("Refund €15 to bo@example.org?")
+        await wait_for_status(platform, bo, "confirmed")

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
-from tests.support.messaging.accounts import a_post_office, until
+from tests.support.console.browsing import running_console
+from tests.support.messaging.accounts import mail_account_harness, until
+from tests.support.platform import person
 from veltrix.ports.members import Role
 
 
 async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
     """The mail warning disappears afterwards, and no page shows the password."""
-    async with a_post_office(tmp_path) as office:
-        house, owner, manager = office.house, await office.sign_in(), await office.sign_in(Role.MANAGER)
-        await house.register(await house.open_event(), person())
+    async with mail_account_harness(tmp_path) as office:
+        platform, owner, manager = office.platform, await office.sign_in(), await office.sign_in(Role.MANAGER)
+        await platform.register(await platform.open_event(), person())
         await until(office.files)
         assert "Mail doesn’t work." in await owner.open("/console/team")
         assert "Only an owner" in await manager.open("/console/mail-account")
@@ -32,13 +32,13 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         assert fields["password"] not in form.replace("client secret", "")
         assert "A test was sent" in await owner.send(fields | {"password": ""})
         assert "Not set up" in await owner.send({"action": "remove"})
-        assert "Remove the mail account?" in owner.asked
+        assert "Remove the mail account?" in owner.confirmation
 
 
 async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
     """Texts can be typed or linked, invalid input is preserved, and saving returns to the event."""
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), f"/console/events/{await house.open_event()}"
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), f"/console/events/{await platform.open_event()}"
         path = f"/console/legal?back={event}"
         assert 'value="owner@example.org"' in await ada.open(path)
         fields = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}
@@ -49,7 +49,7 @@ async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
             assert all(text in page for text in (fields | mistake).values())
         await ada.send(fields, path)
         assert ada.page.url.path == event
-        texts = (await house.organizer.get("/v1/legal-texts")).json()
+        texts = (await platform.organizer.get("/v1/legal-texts")).json()
         assert texts["imprint"]["text"] == "Pottery\nQuay 1"
         assert texts["privacy"] == {"text": "", "url": "https://example.org/privacy"}
         await ada.open("/console/legal/privacy")
@@ -57,4 +57,4 @@ async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
         assert ada.page.url.path == "/console/branding"
         await ada.open("/console/legal/contact")
         assert "Replies go to hi@example.org" in await ada.send({"contact": "hi@example.org"})
-        assert (await house.organizer.get("/v1/legal-texts")).json() == texts
+        assert (await platform.organizer.get("/v1/legal-texts")).json() == texts

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house
-from tests.support.site.ticket_form import shown
+from tests.support.console.browsing import running_console
+from tests.support.platform import running_platform
+from tests.support.site.ticket_form import fetch_html
 
 DIALOG = "/console/branding/languages"
 EVENING = {"starts_at": "2037-02-25T19:00", "ends_at": "2037-02-25T21:00"}
@@ -15,34 +15,34 @@ async def test_pages_follow_the_region_and_the_offered_languages():
 
     Saving the branding without region and languages keeps both.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
         assert "English, Deutsch, Français" in await member.open("/console/branding")
         await member.open(DIALOG)
         assert 'value="US" selected' in await member.send({"region": "US"})
         assert member.page.status_code == 422
         assert "United States" in await member.send({"region": "US", "language.en": "1", "language.de": "1"})
-        saved = (await house.organizer.put("/v1/branding", json={"name": "Acme"})).json()
+        saved = (await platform.organizer.put("/v1/branding", json={"name": "Acme"})).json()
         assert (saved["region"], saved["languages"]) == ("US", ["en", "de"])
 
-        event = await house.open_event(**EVENING)
-        page = await shown(house, f"/e/{event}?lang=fr")
+        event = await platform.open_event(**EVENING)
+        page = await fetch_html(platform, f"/e/{event}?lang=fr")
         assert "February 25, 2037" in page
         assert "7:00 PM" in page
         assert ('hreflang="de"' in page, 'hreflang="fr"' in page) == (True, False)
-        assert "25. Februar 2037" in await shown(house, f"/e/{event}?lang=de")
+        assert "25. Februar 2037" in await fetch_html(platform, f"/e/{event}?lang=de")
         assert "February 25, 2037" in await member.open(f"/console/events/{event}")
         assert "subject.fr" not in await member.open(f"/console/events/{event}/messages/new")
-        link = (await house.register(event)).json()["link"]
-        assert "7:00 PM" in await shown(house, f"/r/{link}")
-        french = await house.open_event(**EVENING, languages=["fr"])
-        assert "25 février 2037" in await shown(house, f"/e/{french}")
+        link = (await platform.register(event)).json()["link"]
+        assert "7:00 PM" in await fetch_html(platform, f"/r/{link}")
+        french = await platform.open_event(**EVENING, languages=["fr"])
+        assert "25 février 2037" in await fetch_html(platform, f"/e/{french}")
 
 
 @pytest.mark.parametrize(
     ("body", "field"), [({"region": "XX"}, "/region"), ({"languages": ["en", "tlh"]}, "/languages/1")]
 )
 async def test_an_unknown_region_or_language_is_refused(body, field):
-    async with a_house() as house:
-        refused = await house.organizer.put("/v1/branding", json=body)
+    async with running_platform() as platform:
+        refused = await platform.organizer.put("/v1/branding", json=body)
         assert [error["field"] for error in refused.json()["errors"]] == [field]

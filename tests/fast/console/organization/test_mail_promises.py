@@ -2,15 +2,15 @@
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person, quick
+from tests.support.console.browsing import running_console
 from tests.support.imports.files import send
-from tests.support.messaging.accounts import a_post_office, until
+from tests.support.messaging.accounts import mail_account_harness, until
+from tests.support.platform import person, quick
 
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
-    async with a_console(quick(mail_leaves=False)) as (house, _, browser):
-        event, member = await house.open_event(), await browser()
+    async with running_console(quick(mail_leaves=False)) as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
         base = f"/console/events/{event}"
         pages = [await member.open(f"{base}/add")]
         added = await member.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
@@ -27,19 +27,19 @@ async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
 
 async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_imports(tmp_path):
     """A person who was imported without mail is not waiting for a ticket, even after missing a message."""
-    async with a_post_office(tmp_path) as office:
-        house, event = office.house, await office.house.open_event()
-        await house.register(event, person("Ada"))
+    async with mail_account_harness(tmp_path) as office:
+        platform, event = office.platform, await office.platform.open_event()
+        await platform.register(event, person("Ada"))
         await until(office.files)
         rows, _ = await send(
-            house, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
+            platform, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
         )
         assert [row["result"] for row in rows] == ["accepted"]
         message = {"texts": {"en": {"subject": "News", "text": "Hello"}}, "send": {"when": "now"}}
-        await house.organizer.post(f"/v1/events/{event}/messages", json=message)
+        await platform.organizer.post(f"/v1/events/{event}/messages", json=message)
 
         async def is_written():
-            return (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"][0][
+            return (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"][0][
                 "unsent"
             ] == 2
 
@@ -49,17 +49,17 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
         owner = await office.sign_in()
         await owner.open("/console/mail-account")
         await owner.send({}, "/console/mail-account/catch-up")
-        assert "1 person gets an e-mail." in owner.asked
+        assert "1 person gets an e-mail." in owner.confirmation
         await until(office.sent)
         assert [mail[1] for mail in office.server.accepted] == [["ada@example.org"]]
 
 
 @pytest.mark.parametrize("mail_leaves", [True, False])
 async def test_venue_change_confirmation_describes_mail_only_if_mail_works(mail_leaves):
-    async with a_console(quick(mail_leaves=mail_leaves)) as (house, _, browser):
-        event, member = await house.open_event(), await browser()
-        await house.register(event, person("Ada"))
+    async with running_console(quick(mail_leaves=mail_leaves)) as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
+        await platform.register(event, person("Ada"))
         await member.open(f"/console/events/{event}/settings/venue")
         await member.send({"venue": "Old Boathouse"})
-        assert member.asked.startswith("Tell people about the new time or place?")
-        assert ("It has the new time and place." in member.asked) == mail_leaves
+        assert member.confirmation.startswith("Tell people about the new time or place?")
+        assert ("It has the new time and place." in member.confirmation) == mail_leaves

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.organizers.images import image
 from veltrix.domain import limits
 
 
 async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
     """Unchanged fields are kept, and invalid input is shown with an error at its field."""
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(), await browser()
 
         async def send(path, files=None, **fields):
             await ada.open(path if "events" in path else f"{path}/look")
@@ -24,28 +24,28 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
         logo = {"logo": ("logo.png", image("PNG"), "image/png")}
         await send("/console/branding", logo, name="Acme", colour="#0a7d5a", contact="a@example.org")
         assert ada.page.url.query == b"done=saved"
-        saved = (await house.organizer.get("/v1/branding")).json()
+        saved = (await platform.organizer.get("/v1/branding")).json()
         assert (saved["name"], saved["colour"], bool(saved["logo_url"])) == ("Acme", "#0a7d5a", True)
         text = await send("/console/branding", name="Acme", colour="red")
         assert re.search(r'id="colour"[^>]*aria-invalid="true"[^>]*value="red"', text)
         text = await send("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
         assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
         await send(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
-        event_branding = (await house.organizer.get(f"/v1/events/{event}/branding")).json()
+        event_branding = (await platform.organizer.get(f"/v1/events/{event}/branding")).json()
         assert (event_branding["name"], event_branding["colour"], event_branding["logo"]) == (
             "Party people",
             "",
             "",
         ), "the rest is inherited"
         await send("/console/branding", name="Acme", remove="1")
-        assert (await house.organizer.get("/v1/branding")).json()["logo_url"] is None
+        assert (await platform.organizer.get("/v1/branding")).json()["logo_url"] is None
 
 
 async def test_embedding_sites_and_unlisted_events_are_saved():
-    async with a_console() as (house, _, browser):
-        event, other = await house.open_event(title="One"), await house.open_event(title="Two")
+    async with running_console() as (platform, _, browser):
+        event, other = await platform.open_event(title="One"), await platform.open_event(title="Two")
         deleted_event = "evt_" + "0" * 32
-        await house.organizer.put("/v1/website", json={"unlisted": [deleted_event]})
+        await platform.organizer.put("/v1/website", json={"unlisted": [deleted_event]})
         ada = await browser()
         assert f"/console/website/code/{other}" in await ada.open("/console/website")
         text = await ada.open(f"/console/website/code/{event}")
@@ -55,7 +55,7 @@ async def test_embedding_sites_and_unlisted_events_are_saved():
         await ada.send({})
         await ada.open("/console/website/sites")
         await ada.send({"sites": "www.example.org\nhttps://a.example/x"}, "/console/website")
-        assert (await house.organizer.get("/v1/website")).json() == {
+        assert (await platform.organizer.get("/v1/website")).json() == {
             "sites": ["https://www.example.org", "https://a.example"],
             "unlisted": [deleted_event, other],
         }
@@ -66,7 +66,7 @@ async def test_embedding_sites_and_unlisted_events_are_saved():
 
 
 async def test_mail_template_is_previewed_tested_saved_and_deleted():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/templates?kind=reminder&locale=en")
         assert ada.page.url.path == "/console/templates/reminder/en"
@@ -87,12 +87,12 @@ async def test_mail_template_is_previewed_tested_saved_and_deleted():
         assert policy.endswith("sandbox")
         await ada.open("/console/templates/reminder/en")
         await ada.send({"action": "delete"})
-        assert (await house.organizer.get("/v1/templates")).json()["items"] == []
+        assert (await platform.organizer.get("/v1/templates")).json()["items"] == []
 
 
 async def test_suppressed_address_is_added_found_and_removed():
     """Only the complete address finds the entry, because the address itself is not stored."""
-    async with a_console() as (_, _, browser):
+    async with running_console() as (_, _, browser):
         ada = await browser()
         await ada.open("/console/suppressions/new")
         await ada.send({"email": "nobody"}, "/console/suppressions")
@@ -105,7 +105,7 @@ async def test_suppressed_address_is_added_found_and_removed():
 
 
 async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/webhooks/new")
         await ada.send({"url": "https://127.0.0.1/x"}, "/console/webhooks")
@@ -113,7 +113,7 @@ async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
         fields = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
         text = await ada.send(fields)
         assert "whsec_" in text
-        (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        (endpoint,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
         assert endpoint["kinds"] == ["registration.confirmed"]
         path = f"/console/webhooks/{endpoint['id']}"
         assert "whsec_" not in await ada.open(path)
@@ -122,15 +122,15 @@ async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
         assert "whsec_" in await ada.send({"action": "rotate"}, path)
         await ada.open(f"{path}/settings")
         await ada.send(fields | {"description": "Sales", "enabled": "", "action": "save"}, path)
-        (changed,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        (changed,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
         assert (changed["description"], changed["enabled"], len(changed["secrets"])) == ("Sales", False, 2)
         await ada.send({"action": "delete"}, path)
-        assert (await house.organizer.get("/v1/endpoints")).json()["items"] == []
+        assert (await platform.organizer.get("/v1/endpoints")).json()["items"] == []
 
 
 async def test_a_new_event_is_continued_on_another_device():
     """The draft keeps all input, and is deleted when the event is created."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         phone, desktop = await browser(), await browser()
         await phone.open("/console/events/new")
         typed = {"title": "Summer party", "begins": "2031-06-10T10:00", "price": "12,50", "at_door": "1"}
@@ -142,13 +142,13 @@ async def test_a_new_event_is_continued_on_another_device():
         assert all(f'value="{value}"' in text for value in typed.values())
         await desktop.send(typed | {"time_zone": "UTC", "seats": "9"}, "/console/events/new")
         assert "Summer party" in desktop.page.text
-        assert (await house.organizer.get("/v1/drafts")).json() == {"items": [], "next_cursor": None}
+        assert (await platform.organizer.get("/v1/drafts")).json() == {"items": [], "next_cursor": None}
 
 
 async def test_a_file_that_is_too_large_is_refused_at_its_field(monkeypatch):
     monkeypatch.setattr(limits, "IMAGE_MAX_BYTES", 2**20)
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(), await browser()
         for path in ("/console/branding", f"/console/events/{event}/picture"):
             page = await ada.client.post(path, files={"file": ("photo.jpg", bytes(2**21))})
             assert re.search(r'type="file"[^>]*aria-invalid="true"', page.text)

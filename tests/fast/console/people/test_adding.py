@@ -7,10 +7,10 @@ import asyncio
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, person
-from tests.support.messaging.office import an_office
-from tests.support.notification.mails import opened
+from tests.support.console.browsing import running_console
+from tests.support.messaging.office import message_harness
+from tests.support.notification.mails import parse_mail
+from tests.support.platform import person, running_platform
 
 PAID = {
     "categories": [{"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}}],
@@ -19,10 +19,10 @@ PAID = {
 GRACE = {"name": "Grace", "email": "grace@example.org", "category": "std"}
 
 
-async def added(house, member, event, fields):
+async def add_person(platform, member, event, fields):
     await member.send(GRACE | fields, f"/console/events/{event}/add")
     registration = member.page.url.path.rpartition("/")[2]
-    return (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+    return (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
 
 
 @pytest.mark.parametrize(
@@ -36,10 +36,10 @@ async def added(house, member, event, fields):
 )
 async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
     """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**PAID), await browser()
         assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
-        registration = await added(house, member, event, fields)
+        registration = await add_person(platform, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
         assert expected in member.page.text
         assert expected == "€50.00" or "€0.00" not in member.page.text
@@ -48,10 +48,10 @@ async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
 @pytest.mark.parametrize("arrangement", ["paid_elsewhere", "free"])
 async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
     """Veltrix cannot refund such money."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**PAID), await browser()
         await member.open(f"/console/events/{event}/add")
-        await added(house, member, event, {"arrangement": arrangement})
+        await add_person(platform, member, event, {"arrangement": arrangement})
         question = await member.client.post(member.page.url.path, data=member.hidden() | {"action": "cancel"})
         assert ("outside Veltrix" in question.text) == (arrangement == "paid_elsewhere")
 
@@ -59,58 +59,60 @@ async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
 async def test_an_order_with_an_amount_due_is_not_called_free():
     """A change to a dearer ticket costs the difference."""
     categories = [*PAID["categories"], {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}}]
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**PAID | {"categories": categories}), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**PAID | {"categories": categories}), await browser()
         await member.open(f"/console/events/{event}/add")
-        registration = await added(house, member, event, {"arrangement": "free"})
+        registration = await add_person(platform, member, event, {"arrangement": "free"})
         body = {"seat": registration["seats"][0]["number"], "category": "vip"}
-        await house.organizer.post(f"/v1/registrations/{registration['id']}/move", json=body)
+        await platform.organizer.post(f"/v1/registrations/{registration['id']}/move", json=body)
         text = await member.open(member.page.url.path)
         assert "€20.00" in text and "Free of charge" not in text
 
 
 async def test_only_organizers_make_an_arrangement():
     """A buyer cannot declare a ticket free."""
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event(**PAID)}/registrations"
-        refused = await house.public.post(path, json=person(arrangement="free"))
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(**PAID)}/registrations"
+        refused = await platform.public.post(path, json=person(arrangement="free"))
         assert refused.json()["type"].endswith("organizers_only")
-        accepted = await house.organizer.post(path, json=person(arrangement="free"))
+        accepted = await platform.organizer.post(path, json=person(arrangement="free"))
         assert accepted.json()["registration"]["seats"][0]["arrangement"] == "free"
 
 
 async def test_arrangements_are_unavailable_under_rules_version_10():
-    async with a_console(rules_version=10) as (house, _, browser):
-        event, member = await house.open_event(**PAID), await browser()
+    async with running_console(rules_version=10) as (platform, _, browser):
+        event, member = await platform.open_event(**PAID), await browser()
         path = f"/v1/events/{event}/registrations"
-        refused = await house.organizer.post(path, json=person(arrangement="free"))
+        refused = await platform.organizer.post(path, json=person(arrangement="free"))
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
         assert 'name="arrangement"' not in await member.open(f"/console/events/{event}/add")
-        assert (await added(house, member, event, {}))["status"] == "held"
+        assert (await add_person(platform, member, event, {}))["status"] == "held"
 
 
 async def mails_after_adding(office, **fields):
-    response = await office.house.organizer.post(
+    response = await office.platform.organizer.post(
         f"/v1/events/{office.event}/registrations", json=person(**fields)
     )
     assert response.status_code == 201, response.text
     await office.until(office.notification.settled)
-    return response.json(), [opened(mail.content) for mail in office.mailbox.sent.values()]
+    return response.json(), [parse_mail(mail.content) for mail in office.mailbox.sent.values()]
 
 
 async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
-    async with an_office(**PAID) as office:
+    async with message_harness(**PAID) as office:
         order, (mail,) = await mails_after_adding(office, paid=True)
         payment = order["registration"]["payment"]
         assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
         assert "Paid" in mail.text and "IBAN" not in mail.text
-        entries = [entry for fact in await office.house.ledger.facts(0, 0, 99) for entry in fact.fact.entries]
+        entries = [
+            entry for fact in await office.platform.ledger.facts(0, 0, 99) for entry in fact.fact.entries
+        ]
         assert [(entry.kind, entry.amount_minor) for entry in entries] == [("payment", 5000)]
 
 
 async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
-    async with an_office(**PAID | {"payment": {"online": {}}}) as office:
-        await office.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+    async with message_harness(**PAID | {"payment": {"online": {}}}) as office:
+        await office.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         order, (mail,) = await mails_after_adding(office, arrangement="pay_later")
         assert (order["registration"]["status"], order["registration"]["hold_deadline"]) == (
             "confirmed",
@@ -121,65 +123,70 @@ async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
 
 async def test_a_guest_can_be_added_without_a_mail():
     """The console sends `mail: false` if the box is not ticked."""
-    async with an_office(**PAID) as office:
+    async with message_harness(**PAID) as office:
         _, mails = await mails_after_adding(office, paid=True, mail=False)
         assert mails == []
 
 
 async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
     """A guest who has paid does not join the waitlist."""
-    async with a_house() as house:
-        path = f"/v1/events/{await house.open_event(**PAID)}/registrations"
+    async with running_platform() as platform:
+        path = f"/v1/events/{await platform.open_event(**PAID)}/registrations"
         for fields in ({"paid": True}, {"mail": False}):
-            refused = await house.public.post(path, json=person(**fields))
+            refused = await platform.public.post(path, json=person(**fields))
             assert refused.json()["type"].endswith("organizers_only")
-        refused = await house.organizer.post(path, json=person(paid=True, arrangement="free"))
+        refused = await platform.organizer.post(path, json=person(paid=True, arrangement="free"))
         assert refused.json()["errors"][0]["field"] == "/paid"
-        await house.organizer.post(path, json=person(seats=3))
+        await platform.organizer.post(path, json=person(seats=3))
         assert (
-            (await house.organizer.post(path, json=person("Bo", paid=True))).json()["type"].endswith("full")
+            (await platform.organizer.post(path, json=person("Bo", paid=True)))
+            .json()["type"]
+            .endswith("full")
         )
 
 
 async def test_a_guest_who_has_paid_another_price_owes_nothing():
     """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**PAID), await browser()
         for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
             assert 'name="price"' in await member.open(f"/console/events/{event}/add")
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
-            payment = (await added(house, member, event, fields))["payment"]
+            payment = (await add_person(platform, member, event, fields))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == sums
 
 
-async def a_course_without_its_first_day(house, categories):
+async def create_course_with_first_day_cancelled(platform, categories):
     days = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=DAILY;COUNT=4"}
     times = {"days": days, "starts_at": days["starts_at"], "ends_at": "2031-10-07T22:00"}
-    event = await house.open_event(**PAID | times | {"categories": categories, "prorated": True})
-    await house.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={"refund": True})
+    event = await platform.open_event(**PAID | times | {"categories": categories, "prorated": True})
+    await platform.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={"refund": True})
     await asyncio.sleep(0.01)
     return event
 
 
 async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_has_fallen():
     """Another day is cancelled while the dialog is open."""
-    async with a_console() as (house, _, browser):
-        event, member = await a_course_without_its_first_day(house, PAID["categories"]), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = (
+            await create_course_with_first_day_cancelled(platform, PAID["categories"]),
+            await browser(),
+        )
         page = await member.open(f"/console/events/{event}/add")
         assert "Records €37.50 as received" in page
         assert 'name="shown_minor" value="3750"' in page
-        await house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
+        await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
         await asyncio.sleep(0.01)
-        order = await added(house, member, event, {"arrangement": "paid", "shown_minor": "3750"})
+        order = await add_person(platform, member, event, {"arrangement": "paid", "shown_minor": "3750"})
         assert order["payment"]["paid_minor"] == 3750
 
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
-        event, member = await a_course_without_its_first_day(house, categories), await browser()
+        event, member = await create_course_with_first_day_cancelled(platform, categories), await browser()
         assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
-        order = await added(house, member, event, {})
+        order = await add_person(platform, member, event, {})
         dialog = await member.open(f"/console/events/{event}/people/{order['id']}?open=seats")
         assert "€37.50" in dialog
         assert 'value="opening"' not in dialog

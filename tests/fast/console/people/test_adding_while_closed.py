@@ -1,21 +1,21 @@
 """Adding people to an event whose sale is closed or paused."""
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person, strong_key
+from tests.support.console.browsing import running_console
+from tests.support.platform import person, strong_key
 
 
 async def test_only_console_adds_person_while_sale_is_closed():
     """An ordinary API request is refused even with an organizer's key, and the public cannot use
     `while_closed`.
     """
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        event = await house.open_event()
-        assert (await house.organizer.post(f"/v1/events/{event}/close")).is_success
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        event = await platform.open_event()
+        assert (await platform.organizer.post(f"/v1/events/{event}/close")).is_success
         path = f"/v1/events/{event}/registrations"
         for refused in (
-            await house.organizer.post(path, json=person("Bo")),
-            await house.register(event, person("Cy") | {"while_closed": True}),
+            await platform.organizer.post(path, json=person("Bo")),
+            await platform.register(event, person("Cy") | {"while_closed": True}),
         ):
             assert refused.json()["type"].endswith(":not_open")
         owner = await browser()
@@ -23,5 +23,5 @@ async def test_only_console_adds_person_while_sale_is_closed():
         await owner.send(
             {"name": "Di", "email": "di@example.org", "category": "std", "key": strong_key()}, page
         )
-        listed = (await house.organizer.get(path)).json()["items"]
+        listed = (await platform.organizer.get(path)).json()["items"]
         assert [order["contact"]["name"] for order in listed] == ["Di"]

@@ -6,51 +6,51 @@ import asyncio
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import POLL_S, a_house, person
+from tests.support.console.browsing import running_console
 from tests.support.invoices.business import SELLER
 from tests.support.payments.transfers import TERMS
-from tests.support.series.series import a_series
+from tests.support.platform import POLL_S, person, running_platform
+from tests.support.series.series import create_weekly_series
 from tests.support.site.ticket_form import blank_form, details
 from veltrix.events.copies import copy_request_body
 
-WHY = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
-APPROVAL = {"needs_approval": True, **WHY, **TERMS}
+MOTIVATION_FORM = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
+APPROVAL = {"needs_approval": True, **MOTIVATION_FORM, **TERMS}
 
 
-async def applied(house, event, *names):
+async def submit_applications(platform, event, *names):
     responses = [
-        await house.register(event, person(name, answers={"why": f"{name} likes boats"})) for name in names
+        await platform.register(event, person(name, answers={"why": f"{name} likes boats"})) for name in names
     ]
     return [response.json() for response in responses]
 
 
-async def statuses(house, event):
-    page = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()
+async def statuses(platform, event):
+    page = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()
     return {row["contact"]["name"]: row["status"] for row in page["items"]}
 
 
-async def begin(house, member):
+async def run_previewed_job(platform, member):
     """Begin the job whose preview is open, and wait for its end."""
     job = member.page.url.path.rpartition("/")[2]
     await member.send({"action": "begin"})
-    while (await house.organizer.get(f"/v1/jobs/{job}")).json()["status"] != "done":  # noqa: ASYNC110 - polls
+    while (await platform.organizer.get(f"/v1/jobs/{job}")).json()["status"] != "done":  # noqa: ASYNC110 - polls
         await asyncio.sleep(POLL_S)
 
 
 async def test_application_form_asks_for_no_payment_and_explains_next_steps():
-    async with a_house() as house:
-        event = await house.open_event(**APPROVAL)
-        assert "By approval" in (await house.public.get(f"/e/{event}")).text
-        form = await details(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event(**APPROVAL)
+        assert "By approval" in (await platform.public.get(f"/e/{event}")).text
+        form = await details(platform, event)
         assert ">Send application</button>" in form
         assert 'name="payment"' not in form
-        fields = await blank_form(house, event) | {
+        fields = await blank_form(platform, event) | {
             "name": "Ada",
             "email": "ada@example.org",
             "s0.category": "std",
         }
-        page = (await house.public.post(f"/e/{event}", data=fields, follow_redirects=True)).text
+        page = (await platform.public.post(f"/e/{event}", data=fields, follow_redirects=True)).text
         for words in ("You’ve applied", "You pay only if you’re approved.", "Withdraw application"):
             assert words in page
         assert "DE44" not in page
@@ -59,31 +59,33 @@ async def test_application_form_asks_for_no_payment_and_explains_next_steps():
 
 async def test_a_full_event_with_a_waitlist_still_takes_applications():
     """The form does not offer the waitlist, which only an approval leads to."""
-    async with a_house() as house:
-        event = await house.open_event(**APPROVAL)
-        await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
-        fields = await blank_form(house, event) | {
+    async with running_platform() as platform:
+        event = await platform.open_event(**APPROVAL)
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+        fields = await blank_form(platform, event) | {
             "name": "Ada",
             "email": "ada@example.org",
             "s0.category": "std",
         }
-        assert (await house.public.post(f"/e/{event}", data=fields)).status_code == 303
-        assert (await statuses(house, event))["Ada"] == "applied"
+        assert (await platform.public.post(f"/e/{event}", data=fields)).status_code == 303
+        assert (await statuses(platform, event))["Ada"] == "applied"
 
 
 async def test_the_organizer_reads_answers_and_approves():
     """An application that changed after the page was loaded is not approved."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**APPROVAL), await browser()
-        (ada,) = await applied(house, event, "Ada")
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**APPROVAL), await browser()
+        (ada,) = await submit_applications(platform, event, "Ada")
         assert "1 application to answer" in await member.open(f"/console/events/{event}")
         assert "Ada likes boats" in await member.open(f"/console/events/{event}/guests")
-        await house.public.patch(f"/v1/registrations/{ada['link']}", json={"answers": {"why": "Free food"}})
+        await platform.public.patch(
+            f"/v1/registrations/{ada['link']}", json={"answers": {"why": "Free food"}}
+        )
         assert "Free food" in await member.send({"approve": f"{ada['registration']['id']} 1"})
-        assert await statuses(house, event) == {"Ada": "applied"}
+        assert await statuses(platform, event) == {"Ada": "applied"}
         assert "No open applications" in await member.send({"approve": f"{ada['registration']['id']} 2"})
-        assert await statuses(house, event) == {"Ada": "held"}
-        assert "DE44" in (await house.public.get(f"/r/{ada['link']}")).text
+        assert await statuses(platform, event) == {"Ada": "held"}
+        assert "DE44" in (await platform.public.get(f"/r/{ada['link']}")).text
 
 
 @pytest.mark.parametrize(
@@ -91,96 +93,96 @@ async def test_the_organizer_reads_answers_and_approves():
 )
 async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected):
     """Without a waitlist, the page offers no approval."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**APPROVAL, waitlist=waitlist), await browser()
-        await applied(house, event, "Ada")
-        await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**APPROVAL, waitlist=waitlist), await browser()
+        await submit_applications(platform, event, "Ada")
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
         assert expected in page
         assert ('name="approve"' in page) == bool(waitlist)
 
 
 async def test_decline_note_is_shown_to_applicant_exported_and_erased():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**APPROVAL), await browser()
-        (ada,) = await applied(house, event, "Ada")
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**APPROVAL), await browser()
+        (ada,) = await submit_applications(platform, event, "Ada")
         registration_id = ada["registration"]["id"]
         assert "needs your answer" in await member.open(f"/console/events/{event}/people/{registration_id}")
         await member.open(f"/console/events/{event}/people/{registration_id}?open=decline&list=1")
         await member.send({"action": "decline", "note": "Try <next> year"})
         assert member.page.url.path.endswith("/guests")
-        assert "Try &lt;next&gt; year" in (await house.public.get(f"/r/{ada['link']}")).text
+        assert "Try &lt;next&gt; year" in (await platform.public.get(f"/r/{ada['link']}")).text
         assert (
             "Try <next> year"
-            in (await house.organizer.get(f"/v1/registrations/{registration_id}/export")).text
+            in (await platform.organizer.get(f"/v1/registrations/{registration_id}/export")).text
         )
         history = await member.open(f"/console/events/{event}/people/{registration_id}")
         assert "registration." not in history.partition('class="timeline')[2]
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        assert "next" not in (await house.organizer.get(f"/v1/registrations/{registration_id}")).text
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        assert "next" not in (await platform.organizer.get(f"/v1/registrations/{registration_id}")).text
 
 
 async def test_approving_all_fills_seats_and_waitlist_in_order():
     """Applications that do not fit stay open, and are then declined with a shared note."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(needs_approval=True, **WHY), await browser()
-        *_, last = await applied(house, event, *"ABCDEF")
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(needs_approval=True, **MOTIVATION_FORM), await browser()
+        *_, last = await submit_applications(platform, event, *"ABCDEF")
         await member.open(f"/console/events/{event}/guests")
         preview = await member.send({"action": "approve"})
         assert "This affects 6 orders." in preview
         assert "3 of 3 seats left" in preview
-        await begin(house, member)
-        assert await statuses(house, event) == dict(
+        await run_previewed_job(platform, member)
+        assert await statuses(platform, event) == dict(
             zip("ABCDEF", ["confirmed"] * 3 + ["waitlisted"] * 2 + ["applied"], strict=True)
         )
         job = member.page.url.path.rpartition("/")[2]
-        counts = (await house.organizer.get(f"/v1/jobs/{job}")).json()["counts"]
+        counts = (await platform.organizer.get(f"/v1/jobs/{job}")).json()["counts"]
         assert counts == {"done": 3, "waitlisted": 2, "refused": 1}
         assert (await member.open(member.page.url.path)).count("On the waitlist") == 3
         path = f"/console/events/{event}/actions?status=applied&action=decline"
         await member.open(path)
         await member.send({"action": "decline", "note": "Next time"}, path)
-        await begin(house, member)
-        view = (await house.public.get(f"/v1/registrations/{last['link']}")).json()
+        await run_previewed_job(platform, member)
+        view = (await platform.public.get(f"/v1/registrations/{last['link']}")).json()
         assert (view["registration"]["status"], view["decline_note"]) == ("declined", "Next time")
 
 
 async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
-    async with a_house() as house:
-        event = await house.open_event(**APPROVAL)
-        before = (await house.organizer.get(f"/v1/events/{event}/summary")).json()["tickets"]
-        ada, _ = await applied(house, event, "Ada", "Bob")
-        await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
-        summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+    async with running_platform() as platform:
+        event = await platform.open_event(**APPROVAL)
+        before = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["tickets"]
+        ada, _ = await submit_applications(platform, event, "Ada", "Bob")
+        await platform.public.post(f"/v1/registrations/{ada['link']}/cancel")
+        summary = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
         assert (summary["registrations"], summary["payments"]) == ({"applied": 1, "cancelled": 1}, None)
         assert [(row["taken"], row["waiting"]) for row in summary["tickets"]] == [(0, 0)] * len(before)
 
 
 async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**TERMS), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**TERMS), await browser()
         await member.open(f"/console/events/{event}/tickets?edit=t-vip")
         await member.send({"t1.approval": "1"})
         await member.open(f"/console/events/{event}/settings/approval")
         await member.send({"needs_approval": "1", "approval_days": "3"})
-        changed = (await house.organizer.get(f"/v1/events/{event}")).json()
+        changed = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert (changed["needs_approval"], changed["approval_days"]) == (True, 3)
         assert [category["needs_approval"] for category in changed["categories"]] == [False, True]
 
 
 async def test_a_copy_names_approval_only_if_the_event_has_it():
     """A series stores the body of a copy, and release 0.7.0 refuses fields that it does not know."""
-    async with a_house() as house:
-        plain = (await house.organizer.get(f"/v1/events/{await house.open_event()}")).json()
+    async with running_platform() as platform:
+        plain = (await platform.organizer.get(f"/v1/events/{await platform.open_event()}")).json()
         assert "approval" not in str(copy_request_body(plain))
         copy = copy_request_body(plain | {"needs_approval": True, "approval_days": 3})
         assert (copy["needs_approval"], copy["approval_days"]) == (True, 3)
 
 
 async def test_an_event_with_approval_cannot_be_repeated():
-    async with a_house() as house:
-        event = await house.open_event(needs_approval=True)
-        response = await house.organizer.post(
+    async with running_platform() as platform:
+        event = await platform.open_event(needs_approval=True)
+        response = await platform.organizer.post(
             "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         )
         assert "cannot combine a series with approval" in response.text
@@ -188,61 +190,61 @@ async def test_an_event_with_approval_cannot_be_repeated():
 
 async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
-    async with a_console() as (house, _, _):
-        event, body = await house.open_event(**APPROVAL), person("Ada", seats=2)
+    async with running_console() as (platform, _, _):
+        event, body = await platform.open_event(**APPROVAL), person("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
-        ada = (await house.register(event, body)).json()
+        ada = (await platform.register(event, body)).json()
         link_path, registration_id = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
         assert (
-            await house.public.patch(link_path, json={"contact": {"name": "Ada King"}})
+            await platform.public.patch(link_path, json={"contact": {"name": "Ada King"}})
         ).status_code == 200
-        await house.organizer.post(f"/v1/registrations/{registration_id}/approve", json={})
+        await platform.organizer.post(f"/v1/registrations/{registration_id}/approve", json={})
         second = ada["registration"]["seats"][1]["number"]
         for change in (
             {"contact": {"name": "Eve"}},
             {"seats": [{"number": second, "attendee": {"name": "Eve"}}]},
         ):
-            assert "organizer_must_change" in (await house.public.patch(link_path, json=change)).text
-        moved = await house.public.post(f"{link_path}/address", json={"email": "eve@example.org"})
+            assert "organizer_must_change" in (await platform.public.patch(link_path, json=change)).text
+        moved = await platform.public.post(f"{link_path}/address", json={"email": "eve@example.org"})
         assert "organizer_must_change" in moved.text
-        assert "Change e-mail address" not in (await house.public.get(f"/r/{ada['link']}/details")).text
+        assert "Change e-mail address" not in (await platform.public.get(f"/r/{ada['link']}/details")).text
         same = {"contact": {"name": "Ada King"}, "answers": {"why": "Sails"}}
-        assert (await house.public.patch(link_path, json=same)).status_code == 200
+        assert (await platform.public.patch(link_path, json=same)).status_code == 200
         corrected = {"contact": {"name": "Ada Byron"}}
         assert (
-            await house.organizer.patch(f"/v1/registrations/{registration_id}", json=corrected)
+            await platform.organizer.patch(f"/v1/registrations/{registration_id}", json=corrected)
         ).status_code == 200
 
 
 async def test_pages_show_approved_withdrawn_and_unanswered_applications():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**APPROVAL), await browser()
-        ada, bob, _ = await applied(house, event, "Ada", "Bob", "Cy")
-        await house.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
-        await house.public.post(f"/v1/registrations/{bob['link']}/cancel")
-        assert "Your application was approved." in (await house.public.get(f"/r/{ada['link']}")).text
-        assert "Application withdrawn" in (await house.public.get(f"/r/{bob['link']}")).text
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**APPROVAL), await browser()
+        ada, bob, _ = await submit_applications(platform, event, "Ada", "Bob", "Cy")
+        await platform.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
+        await platform.public.post(f"/v1/registrations/{bob['link']}/cancel")
+        assert "Your application was approved." in (await platform.public.get(f"/r/{ada['link']}")).text
+        assert "Application withdrawn" in (await platform.public.get(f"/r/{bob['link']}")).text
         page = await member.open(f"/console/events/{event}/guests")
         assert ("Going 1" in page, "Not going 1" in page, "Everybody 1" in page) == (True, True, False)
-        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
         page = await member.open(f"/console/events/{event}/guests")
         assert ("1 application was not answered" in page, "seats left" in page) == (True, False)
 
 
 async def test_an_application_form_offers_an_invoice_without_a_payment_heading():
     """There is nothing to pay yet."""
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        form = await details(house, await house.open_event(**APPROVAL))
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        form = await details(platform, await platform.open_event(**APPROVAL))
         assert ('name="invoice"' in form, "paying-title" in form) == (True, False)
 
 
 async def test_the_tickets_of_a_series_offer_no_approval():
     """The API refuses approval in a series."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
         path = f"/console/events/{event}/tickets?edit=t-std"
         assert "People apply for it" in await member.open(path)
-        await a_series(house, event=event)
+        await create_weekly_series(platform, event=event)
         page = await member.open(path)
         assert (member.page.status_code, "People apply for it" in page) == (200, False)

@@ -1,18 +1,18 @@
 """Erasing a person in the console."""
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking
-from tests.support.series.courses import a_course
+from tests.support.series.courses import create_course_series
 
 
 async def test_person_is_erased_from_all_dates_of_a_course():
-    async with a_console() as (house, _, browser):
-        _, course = await a_course(house)
-        assert (await book(house, booking(course, "Zenobia", payment="at_door"))).is_success
+    async with running_console() as (platform, _, browser):
+        _, course = await create_course_series(platform)
+        assert (await book(platform, booking(course, "Zenobia", payment="at_door"))).is_success
 
         async def people(event):
-            return (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+            return (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
 
         owner, path = (
             await browser(),

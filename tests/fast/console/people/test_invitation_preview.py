@@ -1,13 +1,13 @@
 """The preview of invitations, for members with limited rights."""
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.ports.members import Role
 
 
 async def test_a_manager_of_one_event_previews_invitations():
     """The preview needs the sending forecast of the mail account, which spans all events."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         manager = await browser(Role.MANAGER, events=(event,))
         await manager.open(f"/console/events/{event}/invite")
         form = manager.hidden() | {"addresses": "guest@example.org"}

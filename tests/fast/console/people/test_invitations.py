@@ -1,21 +1,21 @@
 """The organizer invites people in the console, sees their answers, reminds and revokes."""
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
 from veltrix.events.copies import copy_request_body
 from veltrix.ports.members import Role
 
 ADDRESSES = "Ada Lovelace <ada@example.org>\r\nbob@\r\nGrace\tHopper\tgrace@example.org"
 
 
-async def invitations(house, event):
-    return (await house.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
+async def invitations(platform, event):
+    return (await platform.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
 
 
 async def test_inviting_shows_who_gets_a_mail_first():
     """Going back keeps the form, and sending the confirmation twice invites once."""
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}/invite"
         assert f'href="{path}"' in await member.open(f"/console/events/{event}/people")
         await member.open(path)
@@ -29,14 +29,14 @@ async def test_inviting_shows_who_gets_a_mail_first():
             "Send 2 invitations",
         ):
             assert words in preview
-        assert await invitations(house, event) == []
+        assert await invitations(platform, event) == []
         assert "Do come.</textarea>" in (await member.client.post(path, data=fields | {"change": "1"})).text
         for _ in range(2):
             sent = await member.client.post(path, data=fields | {"sure": "a-key"}, follow_redirects=True)
             assert "The invitations are being sent." in sent.text
             assert "2 invited" in sent.text
         assert "Applied and invited" in await member.open(f"/console/events/{event}/people")
-        listed = [(item["name"], item["companions"]) for item in await invitations(house, event)]
+        listed = [(item["name"], item["companions"]) for item in await invitations(platform, event)]
         assert listed == [("Grace Hopper", 1), ("Ada Lovelace", 1)]
         wrong = await member.client.post(path, data=fields | {"companions": "many"})
         assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
@@ -44,11 +44,11 @@ async def test_inviting_shows_who_gets_a_mail_first():
 
 async def test_the_list_filters_reminds_and_revokes():
     """Reminding and revoking need a confirmation. A viewer can do neither, and sees no personal link."""
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}/invitations"
-        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
-        await house.register(event)
+        await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+        await platform.register(event)
         page = await member.open(f"{path}?answer=none")
         assert ("Grace Hopper" in page, "Ada Lovelace" in page, "Remind 1 person" in page) == (
             True,
@@ -64,47 +64,49 @@ async def test_the_list_filters_reminds_and_revokes():
         assert ("Grace Hopper" in viewer, "/i/i1" in viewer, "Remind 1" in viewer) == (True, False, False)
         await member.open(path)
         await member.send({"revoke": "2", "who": "Grace Hopper"})
-        assert member.asked.startswith("Withdraw the invitation of Grace Hopper?")
-        assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
+        assert member.confirmation.startswith("Withdraw the invitation of Grace Hopper?")
+        assert [item["name"] for item in await invitations(platform, event)] == ["Ada Lovelace"]
 
 
 async def test_copy_of_invitation_only_event_keeps_setting_but_no_invitations():
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(), await sign_in()
-        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
+        await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
         await member.open(f"/console/events/{event}/settings/invited")
         assert "Invited people only" in await member.send({"invited_only": "1"})
-        assert (await house.register(event)).status_code == 403
-        body = copy_request_body((await house.organizer.get(f"/v1/events/{event}")).json(), [])
-        copy = (await house.organizer.post("/v1/events", json=body | {"slug": "copy"})).json()
-        assert (copy["invited_only"], await invitations(house, copy["id"])) == (True, [])
+        assert (await platform.register(event)).status_code == 403
+        body = copy_request_body((await platform.organizer.get(f"/v1/events/{event}")).json(), [])
+        copy = (await platform.organizer.post("/v1/events", json=body | {"slug": "copy"})).json()
+        assert (copy["invited_only"], await invitations(platform, copy["id"])) == (True, [])
 
 
 async def test_invited_person_without_order_is_erased_after_confirmation():
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(), await sign_in()
-        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
+        await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
         assert "Erase personal data" in await member.open(f"/console/events/{event}/invitations")
         await member.send({"erase": "grace@example.org", "revoke": "", "who": "Grace Hopper"})
-        assert member.asked.startswith("Erase the data of Grace Hopper?")
-        assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
+        assert member.confirmation.startswith("Erase the data of Grace Hopper?")
+        assert [item["name"] for item in await invitations(platform, event)] == ["Ada Lovelace"]
 
 
 async def test_invite_form_is_replaced_by_notice_while_sale_is_closed():
-    async with a_console() as (house, _, sign_in):
-        event, member = await house.open_event(), await sign_in()
-        await house.organizer.post(f"/v1/events/{event}/close")
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
+        await platform.organizer.post(f"/v1/events/{event}/close")
         page = await member.open(f"/console/events/{event}/invite")
         assert ("Open the sale first" in page, "<textarea" in page) == (True, False)
 
 
 async def test_invitation_list_shows_name_and_waitlist_status_from_registration():
-    async with a_console() as (house, _, sign_in):
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "isa@example.org"})
-        await house.register(event)
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+        await platform.organizer.post(
+            f"/v1/events/{event}/invitations", json={"addresses": "isa@example.org"}
+        )
+        await platform.register(event)
         isa = person() | {"contact": {"name": "Isa Four", "email": "isa@example.org"}}
-        response = await house.register(event, isa)
+        response = await platform.register(event, isa)
         assert "waitlisted" in response.text, response.text
         page = await (await sign_in()).open(f"/console/events/{event}/invitations")
         assert ("Isa Four" in page, ">Waitlist<" in page) == (True, True)

@@ -1,17 +1,17 @@
 """The prices that the console shows before a ticket is added."""
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
 
 
 async def test_a_ticket_that_lowers_the_total_shows_the_reduction():
     """Two tickets cost €50, and three cost €37.50."""
-    async with a_console() as (house, _, sign_in):
-        await house.adopted()
-        event = await house.open_event(
+    async with running_console() as (platform, _, sign_in):
+        await platform.adopted()
+        event = await platform.open_event(
             payment={"at_door": True},
             quantity_discounts=[{"min_tickets": 3, "percent": 50, "all_tickets": True}],
         )
-        order = (await house.register(event, person(seats=2))).json()["registration"]["id"]
+        order = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
         page = await (await sign_in()).open(f"/console/events/{event}/people/{order}?open=seats")
     assert "\N{MINUS SIGN}€12.50" in page

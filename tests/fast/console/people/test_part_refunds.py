@@ -4,17 +4,17 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures
-from tests.support.house import person, strong_key
+from tests.support.platform import person, strong_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 REFUND = {"action": "paid", "refund": "1", "amount": "50"}
 
 
-async def a_paid_order(house, member):
+async def create_paid_order(platform, member):
     """Create a paid order with tickets for 199 and 69 euros, and return its API and console paths."""
-    event = await house.open_event(
+    event = await platform.open_event(
         pools=[{"key": "main", "capacity": 9}],
         categories=[
             {"key": key, "title": key, "pools": ["main"], "price": {"amount_minor": cents, "currency": "EUR"}}
@@ -23,8 +23,10 @@ async def a_paid_order(house, member):
         payment={"at_door": True},
     )
     body = person() | {"seats": [{"category": "std"}, {"category": "workshop"}]}
-    registration_id = (await house.register(event, body)).json()["registration"]["id"]
-    await house.organizer.post(f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 26800})
+    registration_id = (await platform.register(event, body)).json()["registration"]["id"]
+    await platform.organizer.post(
+        f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 26800}
+    )
     await member.open(page := f"/console/events/{event}/people/{registration_id}?open=paid&refund=1")
     return f"/v1/registrations/{registration_id}", page.partition("?")[0]
 
@@ -35,21 +37,21 @@ async def a_paid_order(house, member):
 )
 async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
     """No ticket is preselected. An amount beyond the chosen ticket's price lowers the other ticket."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        api_path, page = await a_paid_order(house, member)
+        api_path, page = await create_paid_order(platform, member)
         confirmation = (await member.client.post(page, data=member.hidden() | REFUND)).text
         radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
         await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, page)
-        registration = (await house.organizer.get(api_path)).json()["registration"]
+        registration = (await platform.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
         assert registration["payment"]["due_minor"] == 0
 
 
 async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
-    async with a_console() as (house, _, browser):
-        api_path, _ = await a_paid_order(house, await browser())
+    async with running_console() as (platform, _, browser):
+        api_path, _ = await create_paid_order(platform, await browser())
         for path, amount_minor, seat, problem in (
             ("payments", -100, 7, "unknown_seat"),
             ("payments", 100, 1, "invalid_body"),
@@ -57,53 +59,57 @@ async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
         ):
             body = {"amount_minor": amount_minor, "seat": seat}
             assert (
-                (await house.organizer.post(f"{api_path}/{path}", json=body)).json()["type"].endswith(problem)
+                (await platform.organizer.post(f"{api_path}/{path}", json=body))
+                .json()["type"]
+                .endswith(problem)
             )
 
 
 async def test_more_than_was_paid_is_refused_at_the_field():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        _, page = await a_paid_order(house, member)
+        _, page = await create_paid_order(platform, member)
         text = await member.send(REFUND | {"amount": "500"}, page)
-        assert not member.asked
+        assert not member.confirmation
         assert re.search(r'aria-invalid="true"[^>]* value="500"', text)
         assert "at most €268" in text
 
 
 async def test_overview_revenue_deducts_refunds():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        _, page = await a_paid_order(house, member)
+        _, page = await create_paid_order(platform, member)
         await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, page)
         assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
 
 
 async def test_error_title_ends_with_period_before_its_detail():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        _, page = await a_paid_order(house, member)
+        _, page = await create_paid_order(platform, member)
         assert "<b>No such ticket.</b> There" in await member.send({"action": "cancel", "seat": "7"}, page)
 
 
 async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_takes():
     """The second ticket has a payment of its own, and the refund from it is for the first."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(payment={"online": {}})
-        order = (await house.register(event, person(seats=2))).json()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(payment={"online": {}})
+        order = (await platform.register(event, person(seats=2))).json()
         api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
-        await house.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
-        begun = await house.public.post(
+        await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
+        begun = await platform.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
         provider.pay(payment := begun.json()["id"])
-        await house.public.get(f"/r/{link}/paid")
+        await platform.public.get(f"/r/{link}/paid")
         member = await browser()
         await member.open(f"/console/events/{event}/people/{order['registration']['id']}")
         await member.send({"action": "give_back", "payment": payment, "amount": "5", "refund_for": "1"})
-        registration = (await house.organizer.get(api_path)).json()["registration"]
+        registration = (await platform.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == [2000, 2500]
         assert (registration["payment"]["due_minor"], provider.page_of(payment).refunded_minor) == (0, 500)

@@ -7,11 +7,11 @@ import re
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
-from tests.support.console.jobs import figures, finished
-from tests.support.house import local_today, person
-from tests.support.invoices.business import SELLER, TAXED, paid
-from tests.support.registrations.history import mail
+from tests.support.console.browsing import running_console
+from tests.support.console.jobs import figures, wait_for_job_page
+from tests.support.invoices.business import SELLER, TAXED, post_payment
+from tests.support.platform import local_today, person
+from tests.support.registrations.history import record_mail_notices
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.console.people.person_dialogs import DIALOGS
 from veltrix.domain.facts import FactKind
@@ -21,8 +21,8 @@ from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Re
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
 
-async def an_event(house):
-    return await house.open_event(
+async def create_paid_event(platform):
+    return await platform.open_event(
         pools=[{"key": "main", "capacity": 9}],
         categories=[
             {"key": key, "title": key, "pools": ["main"], "price": {"amount_minor": cents, "currency": "EUR"}}
@@ -33,10 +33,12 @@ async def an_event(house):
 
 
 async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         for name in ("Zoë Müller", "Bo <b>Bold</b>"):
-            await house.register(event, person("x") | {"contact": {"name": name, "email": "x@example.org"}})
+            await platform.register(
+                event, person("x") | {"contact": {"name": name, "email": "x@example.org"}}
+            )
         ada = await browser()
         assert "Bo &lt;b&gt;Bold" in await ada.open(f"/console/events/{event}/people")
         text = await ada.open(f"/console/events/{event}/people?q=mueller&status=confirmed")
@@ -63,36 +65,36 @@ async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled
     ("currency", "minor"), [("EUR", 125000), ("GBP", 2500), ("CHF", 125000), ("JPY", 2500), ("KWD", 1250)]
 )
 async def test_suggested_amount_is_recorded_in_every_currency_and_language(currency, minor):
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
             categories=[{"key": "std", "price": {"amount_minor": minor, "currency": currency}}],
             payment={"at_door": True},
         )
         ada = await browser()
         for language in CONSOLE_LANGUAGES:
-            registration_id = (await house.register(event, person(language))).json()["registration"]["id"]
+            registration_id = (await platform.register(event, person(language))).json()["registration"]["id"]
             path = f"/console/events/{event}/people/{registration_id}?lang={language}"
             await ada.open(f"{path}&open=paid")
             (suggested,) = re.findall(r'<input id="amount"[^>]* value="([^"]*)"', ada.page.text)
             await ada.send({"action": "paid", "amount": suggested}, path)
-            payment = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            payment = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["payment"]
             assert payment["paid_minor"] == minor
 
 
 async def test_a_registration_is_only_shown_in_its_event():
-    async with a_console() as (house, _, browser):
-        first, second = await an_event(house), await house.open_event(slug="second")
-        registration_id = (await house.register(first)).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        first, second = await create_paid_event(platform), await platform.open_event(slug="second")
+        registration_id = (await platform.register(first)).json()["registration"]["id"]
         ada = await browser()
         await ada.open(f"/console/events/{second}/people/{registration_id}")
         assert ada.page.status_code == 404
 
 
 async def test_adding_person_validates_fields_and_opens_their_page():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         ada = await browser()
         path = f"/console/events/{event}/add"
         await ada.open(path)
@@ -105,9 +107,9 @@ async def test_adding_person_validates_fields_and_opens_their_page():
 
 async def test_a_bank_file_is_recorded_once():
     """Payments are found by reference; the same file again changes nothing."""
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration = (await house.register(event)).json()["registration"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration = (await platform.register(event)).json()["registration"]
         content = f"Date,Amount,Purpose\n2031-01-02,50.00,{registration['payment']['reference']}\n".encode()
         ada = await browser()
         path = f"/console/events/{event}/files"
@@ -122,8 +124,8 @@ async def test_a_bank_file_is_recorded_once():
 
 
 async def test_bank_payment_without_reference_is_reported_as_unmatched():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(payment={"at_door": True})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(payment={"at_door": True})
         ada = await browser()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
@@ -136,9 +138,9 @@ async def test_bank_payment_without_reference_is_reported_as_unmatched():
 
 async def test_viewers_see_people_but_change_nothing():
     """Their pages have no forms, and a form that is sent anyway is refused."""
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration_id = (await house.register(event)).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
         bob = await browser(Role.VIEWER)
         path = f"/console/events/{event}/people/{registration_id}"
         text = await bob.open(path)
@@ -152,9 +154,9 @@ async def test_viewers_see_people_but_change_nothing():
 async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
     """Members invited from the command line may have no name."""
     monkeypatch.setattr(SignIns, "profile", lambda *_: Profile("", ""))
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         ada = await browser()
         path = f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
@@ -164,8 +166,8 @@ async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
 
 
 async def test_person_page_edits_details_extras_note_and_holder_with_history():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": 9}],
             categories=[
                 {"key": "std", "title": "Standard"},
@@ -185,9 +187,9 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
                 ]
             },
         )
-        registration_id = (await house.register(event, person(answers={"age": 7, "days": ["sat"]}))).json()[
-            "registration"
-        ]["id"]
+        registration_id = (
+            await platform.register(event, person(answers={"age": 7, "days": ["sat"]}))
+        ).json()["registration"]["id"]
         ada = await browser()
         path = f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
@@ -215,7 +217,7 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
             assert ada.page.status_code == 200, fields
         for kind in ("Details changed", "Extra added", "Note changed", "Passed on", "The owner"):
             assert kind in ada.page.text, kind
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations?tag=vip")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations?tag=vip")).json()["items"]
         assert row["contact"]["name"] == "Bo"
         text = await ada.open(f"/console/events/{event}/people?tag=vip&answer=age:")
         assert 'href="?tag=press&amp;answer=age%3A"' in text
@@ -223,20 +225,20 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
         assert ada.page.status_code == 422
         assert 'class="error"' in text
         assert 'value="old"' in text, "what was typed is still there"
-        version = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"][
-            "version"
-        ]
+        version = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            "registration"
+        ]["version"]
         text = await ada.send({"action": "edit", "name": "Bo"}, path)
-        assert (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"][
+        assert (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"][
             "version"
         ] == version
 
 
 async def test_every_audit_operation_and_history_fact_has_a_label():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         recorded = {
             operation.name
-            for endpoint in house.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.handler.__qualname__.startswith("AuditLog.wrap_operation")
         }
@@ -246,26 +248,26 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
             assert recorded - words["changes"].keys() == set(), language
             assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= words["happened"].keys()
         ada = await browser()
-        event = await house.open_event()
+        event = await platform.open_event()
         text = await ada.open("/console/changes?by=key&operation=openEvent")
         assert f'href="/console/events/{event}"' in text
         assert "Event created</strong>" not in text
 
 
 async def test_people_list_shows_quantity_of_identical_tickets():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
-        await house.register(event, person(seats=3))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
+        await platform.register(event, person(seats=3))
         owner = await browser(Role.OWNER)
         text = await owner.open(f"/console/events/{event}/people")
         assert "3 × " in text
 
 
 async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
-        response = await house.register(event, person("Ada") | {"seats": [{"category": "std"}, guest]})
+        response = await platform.register(event, person("Ada") | {"seats": [{"category": "std"}, guest]})
         path = f"/console/events/{event}/people/{response.json()['registration']['id']}"
         ada = await browser()
         await ada.open(path)
@@ -274,11 +276,11 @@ async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
         assert (confirmation.status_code, 'href="' + path in confirmation.text) == (200, True)
         assert "Cancel ticket" in await ada.open(path)
         await ada.send({"action": "cancel", "seat": "1"}, path)
-        assert ada.asked.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
+        assert ada.confirmation.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
         await ada.send({"action": "cancel"}, path)
-        assert ada.asked.startswith("Cancel the order of Ada? 2 people get an e-mail.")
+        assert ada.confirmation.startswith("Cancel the order of Ada? 2 people get an e-mail.")
         await ada.send({"action": "note", "text": "calls back"}, path)
-        assert not ada.asked
+        assert not ada.confirmation
 
 
 async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
@@ -286,11 +288,11 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
         {"key": "rules", "label": "House rules", "kind": "consent", "required": True},
         {"key": "born", "label": "Born", "kind": "date"},
     ]
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": questions})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form={"questions": questions})
         ada = await browser()
         content = b"Name,E-Mail,Born,Remark\nAda,a@example.org,10/3/1990,needs a wheelchair place\n"
-        upload = await house.organizer.post(
+        upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
         )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
@@ -306,8 +308,8 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
         assert words["mail"].format(count=1) in page
         assert "House rules" in page or "Please answer this question." in page
         await ada.send({"action": "begin", "mail": ""})
-        await finished(ada)
-        orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        await wait_for_job_page(ada)
+        orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert orders[0]["answers"] == {"born": "1990-10-03"}
         assert "needs a wheelchair place" in await ada.open(
             f"/console/events/{event}/people/{orders[0]['id']}"
@@ -323,12 +325,14 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
 )
 async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payment, expected):
     """People who paid elsewhere would lose their tickets unless the organizer records the payment."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
-        await house.adopted()
-        event, ada = await house.open_event(payment=payment, categories=tickets), await browser()
+        await platform.adopted()
+        event, ada = await platform.open_event(payment=payment, categories=tickets), await browser()
         content, headers = b"Name,E-Mail\nAda,a@example.org\n", {"content-type": "text/csv"}
-        upload = await house.organizer.post(f"/v1/events/{event}/uploads", content=content, headers=headers)
+        upload = await platform.organizer.post(
+            f"/v1/events/{event}/uploads", content=content, headers=headers
+        )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
         await ada.open(path)
         assert expected in await ada.send({"column.A": "name", "column.B": "email", "category": "std"}, path)
@@ -339,16 +343,18 @@ async def test_an_export_of_another_product_is_previewed():
 
     The preview lists everybody, and mail is off by default.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
-        await house.adopted()
-        event, ada = await house.open_event(payment={"online": {}}, categories=tickets), await browser()
+        await platform.adopted()
+        event, ada = await platform.open_event(payment={"online": {}}, categories=tickets), await browser()
         content = (
             b"name,email,approval_status,ticket_name,amount\nIna Berg,ina@example.org,approved,Early,$7.00\n"
             b"Tom Wolf,tom@example.org,declined,Early,\n"
         )
         headers = {"content-type": "text/csv"}
-        upload = await house.organizer.post(f"/v1/events/{event}/uploads", content=content, headers=headers)
+        upload = await platform.organizer.post(
+            f"/v1/events/{event}/uploads", content=content, headers=headers
+        )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
         page = await ada.open(path)
         assert 'name="ticket.D.0"' in page
@@ -360,11 +366,11 @@ async def test_an_export_of_another_product_is_previewed():
         assert "reserved for" not in page
         assert 'name="mail" value="1">' in page
         await ada.send({"action": "begin"})
-        await finished(ada)
+        await wait_for_job_page(ada)
         assert "Left out" in ada.page.text and "Not possible" not in ada.page.text
-        (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
+        (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
         assert job["order"]["quiet"] is True
-        (ina,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (ina,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert "Paid elsewhere" in await ada.open(f"/console/events/{event}/people/{ina['id']}")
 
 
@@ -373,8 +379,8 @@ async def test_add_form_includes_required_questions():
         {"key": "rules", "label": "House rules", "kind": "consent", "required": True},
         {"key": "land", "label": "Country", "kind": "country", "scope": "seat"},
     ]
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": questions})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form={"questions": questions})
         ada, path = await browser(), f"/console/events/{event}/add"
         await ada.open(path)
         fields = {"name": "Bo", "email": "bo@example.org", "category": "std", "1.answer.land": "DE"}
@@ -382,27 +388,27 @@ async def test_add_form_includes_required_questions():
         assert ada.page.status_code == 422
         assert "Please answer this question." in page
         await ada.send(fields | {"answer.rules": "true"}, path)
-        (order,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (order["answers"], order["seats"][0]["answers"]) == ({"rules": True}, {"land": "DE"})
 
 
 async def test_added_person_gets_the_selected_extras():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         categories = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
-        event = await house.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
+        event = await platform.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
         ada, path = await browser(), f"/console/events/{event}/add"
         await ada.open(path)
         await ada.send(
             {"name": "Bo", "email": "bo@example.org", "category": "std", "addon.dinner": "1"}, path
         )
-        (order,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["category"] for seat in order["seats"]] == ["std", "dinner"]
 
 
 async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        registration_id = (await house.register(event, person("Ada", answers={"diet": "none"}))).json()[
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
+        registration_id = (await platform.register(event, person("Ada", answers={"diet": "none"}))).json()[
             "registration"
         ]["id"]
         path = f"/console/events/{event}/people/{registration_id}"
@@ -412,33 +418,33 @@ async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
             page = await ada.open(f"{path}?open={action}")
             form = next(html for html in page.split("<form")[1:] if f'value="{action}"' in html)
             forms[action] = dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', form))
-        await house.organizer.patch(
+        await platform.organizer.patch(
             f"/v1/registrations/{registration_id}", json={"contact": {"name": "Ada King"}}
         )
-        await house.organizer.patch(
+        await platform.organizer.patch(
             f"/v1/registrations/{registration_id}/note", json={"text": "Called", "tags": ["press"]}
         )
         fields = forms["edit"] | {"action": "edit", "name": "Ada", "answer.diet": "vegan"}
         await ada.send(fields, path)
         assert ada.page.status_code == 200
-        view = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()
+        view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()
         assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "vegan"})
         conflict_page = await ada.send(forms["note"] | {"action": "note", "text": "Wrote", "tags": ""}, path)
         assert ada.page.status_code == 412
         assert "Called" in conflict_page
-        note = (await house.organizer.get(f"/v1/registrations/{registration_id}/note")).json()
+        note = (await platform.organizer.get(f"/v1/registrations/{registration_id}/note")).json()
         assert (note["text"], note["tags"]) == ("Called", ["press"])
 
 
 async def test_quick_filters_show_counts_and_search_includes_cancelled():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         ids = {}
         for name, category in (("Ada", "std"), ("Bo", "vip"), ("Cleo", "vip")):
-            response = await house.register(event, person(name, category=category))
+            response = await platform.register(event, person(name, category=category))
             ids[name] = response.json()["registration"]["id"]
-        await house.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
-        await house.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
+        await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
         ada, path = await browser(), f"/console/events/{event}/people"
 
         def listed_names():
@@ -457,10 +463,11 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
 
 
 async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         ids = [
-            (await house.register(event, person(name))).json()["registration"]["id"] for name in ("Ada", "Bo")
+            (await platform.register(event, person(name))).json()["registration"]["id"]
+            for name in ("Ada", "Bo")
         ]
         ada, path = await browser(), f"/console/events/{event}/people"
         for ticked, people in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
@@ -470,7 +477,7 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
             await ada.open(path)
             await ada.send(ticked | {"action": "paid"}, path)
             assert "/jobs/" in ada.page.url.path, "the preview, without choosing the action again"
-            job = (await house.organizer.get(f"/v1/jobs/{ada.page.url.path.rpartition('/')[2]}")).json()
+            job = (await platform.organizer.get(f"/v1/jobs/{ada.page.url.path.rpartition('/')[2]}")).json()
             assert (job["order"]["action"], job["total"], job["begun"]) == ("confirm", people, False)
             await ada.open(path)
             await ada.send(ticked | {"action": "download"}, path)
@@ -479,27 +486,27 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
 
 async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actions():
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(payment={"transfer": transfer})
-        registration_id = (await house.register(event)).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(payment={"transfer": transfer})
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
         text = await ada.open(path)
         assert "€25 has not arrived yet." in text
         assert f'href="{path}?open=paid"' in text
         assert "They get an e-mail" in await ada.open(f"{path}?open=paid")
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 2000}
         )
         assert "€5 is missing.</b> €20 of €25 arrived." in await ada.open(path)
         text = await ada.send({"action": "remind"}, path)
-        assert ada.asked.startswith("Remind Ada of the payment? 1 person gets an e-mail.")
-        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        assert ada.confirmation.startswith("Remind Ada of the payment? 1 person gets an e-mail.")
+        (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert "€5 " in message["texts"]["en"]["text"]
         assert message["to"] == {"registrations": registration_id}
         text = await ada.send({"action": "enough"}, path)
-        assert ada.asked.startswith("Waive €5 for Ada? 1 person gets an e-mail. The price is reduced")
+        assert ada.confirmation.startswith("Waive €5 for Ada? 1 person gets an e-mail. The price is reduced")
         assert "is missing" not in text
-        await house.register(event)
+        await platform.register(event)
         text = await ada.open(path)
         assert "This address has more than one order." in text
         await ada.send({"action": "cancel"}, path)
@@ -511,31 +518,31 @@ async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actio
 
 
 async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monkeypatch):
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration_id = (await house.register(event)).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
         assert "Send a reminder" not in await ada.open(path)
-        ends_ms = (await house.service.base.event_cache.latest(event)).event.spec.ends_ms()
+        ends_ms = (await platform.service.base.event_cache.latest(event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms)
         ada = await browser()
         assert "Send a reminder" in await ada.open(path)
         await ada.send({"action": "remind"}, path)
-        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert "€50 " in message["texts"]["en"]["text"]
 
 
 async def test_refund_lowers_price_only_when_that_option_is_ticked():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration_id = (await house.register(event, person("Ada"))).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
         refund = {"action": "paid", "amount": "20", "refund": "1"}
 
         async def total_and_due():
-            view = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"][
-                "payment"
-            ]
+            view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+                "registration"
+            ]["payment"]
             return view["total_minor"], view["due_minor"]
 
         await ada.open(path)
@@ -555,9 +562,9 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
 
 
 async def test_remainder_after_partial_refund_can_be_kept_as_fee():
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
-        registration_id = (await house.register(event, person("Ada"))).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
+        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         await ada.send({"action": "paid", "amount": "50"}, path)
@@ -566,14 +573,14 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
         assert "Refund €5, or keep it?" in text
         assert 'value="keep"' in text
         text = await ada.send({"action": "keep", "amount": "5.00"}, path)
-        assert ada.asked.startswith("Keep €5 of what Ada paid? 1 person gets an e-mail.")
+        assert ada.confirmation.startswith("Keep €5 of what Ada paid? 1 person gets an e-mail.")
         assert "to refund" not in text and "or keep it" not in text
 
 
 async def test_personal_data_is_exported_as_page_and_json_then_erased():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        registration = (await house.register(event, person("Ada", answers={"diet": "vegan"}))).json()[
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
+        registration = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()[
             "registration"
         ]
         ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
@@ -584,40 +591,42 @@ async def test_personal_data_is_exported_as_page_and_json_then_erased():
         assert ada.page.json()["events"][0]["registrations"][0]["answers"] == {"diet": "vegan"}
         await ada.open(path)
         text = await ada.send({"action": "erase"}, path)
-        assert ada.asked.startswith("Erase the data of Ada?")
+        assert ada.confirmation.startswith("Erase the data of Ada?")
         assert "The data is erased." in text
         assert "ada@example.org" not in text
 
 
 async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
-    async with a_console() as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        event = await house.open_event(**TAXED)
-        registration = (await house.register(event, person("Ada") | {"invoice": {}})).json()["registration"]
-        await paid(house, registration["id"], 21900)
+    async with running_console() as (platform, _, browser):
+        await platform.adopted()
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        event = await platform.open_event(**TAXED)
+        registration = (await platform.register(event, person("Ada") | {"invoice": {}})).json()[
+            "registration"
+        ]
+        await post_payment(platform, registration["id"], 21900)
         ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
         await ada.open(path)
         text = await ada.send({"action": "erase"}, path)
-        assert ada.asked.startswith("Erase the data of Ada, who is owed €100?")
+        assert ada.confirmation.startswith("Erase the data of Ada, who is owed €100?")
         assert f"PARTY-0001 until 31 December {local_today().year + 8}." in text.replace("\xa0", " ")
 
 
 async def test_cancel_confirmation_shows_amount_paid():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**TAXED)
-        registration = (await house.register(event, person("Ada"))).json()["registration"]
-        await paid(house, registration["id"], 11900)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**TAXED)
+        registration = (await platform.register(event, person("Ada"))).json()["registration"]
+        await post_payment(platform, registration["id"], 11900)
         ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
         await ada.open(path)
         await ada.send({"action": "cancel"}, path)
-        assert "€119 was paid. Your refund policy applies" in ada.asked
+        assert "€119 was paid. Your refund policy applies" in ada.confirmation
 
 
 async def test_correcting_email_invalidates_old_link_without_a_transfer():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(one_per_email=True)
-        order = (await house.register(event, person("Hildegard"))).json()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(one_per_email=True)
+        order = (await platform.register(event, person("Hildegard"))).json()
         ada, path = await browser(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         text = await ada.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
@@ -627,18 +636,18 @@ async def test_correcting_email_invalidates_old_link_without_a_transfer():
         assert "hilde@example.org" in text
         assert "Address corrected" in text
         assert "Passed on" not in text
-        assert (await house.public.get(f"/v1/registrations/{order['link']}")).status_code == 410
-        facts = await house.ledger.facts(0, 0, 100)
+        assert (await platform.public.get(f"/v1/registrations/{order['link']}")).status_code == 410
+        facts = await platform.ledger.facts(0, 0, 100)
         (addressee,) = addressees(facts[-1].fact)
         assert (addressee.kind, addressee.recipient) == ("confirmed", facts[-1].fact.registration.person)
-        again = await house.register(event, person("Hildegard"))
+        again = await platform.register(event, person("Hildegard"))
         assert again.status_code == 201, "the wrong address is free again"
 
 
 async def test_ticket_is_added_to_order_unless_sold_out():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 2}])
-        registration_id = (await house.register(event)).json()["registration"]["id"]
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 2}])
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         text = await ada.send({"action": "seats", "category": "vip"}, path)
@@ -649,15 +658,15 @@ async def test_ticket_is_added_to_order_unless_sold_out():
 
 
 async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         price = {"amount_minor": 3000, "currency": "EUR"}
         categories = [{"key": "std"}, {"key": "rust", "title": "Rust", "addon_to": [], "price": price}]
-        event = await house.open_event(categories=categories, payment={"at_door": True})
-        response = await house.register(
+        event = await platform.open_event(categories=categories, payment={"at_door": True})
+        response = await platform.register(
             event, person("Ada") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
         ada_id = response.json()["registration"]["id"]
-        await house.organizer.post(f"/v1/registrations/{ada_id}/payments", json={"amount_minor": 3000})
+        await platform.organizer.post(f"/v1/registrations/{ada_id}/payments", json={"amount_minor": 3000})
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people")
         text = await owner.open(re.search(r'href="([^"]+/actions\?action=end_tickets)"', text)[1])
@@ -671,12 +680,12 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
         assert "€30 will have to be refunded." in text
         assert "· Rust</h2>" in text
         await owner.send({"action": "begin"})
-        assert figures(await finished(owner)) == {"Done": "1"}
+        assert figures(await wait_for_job_page(owner)) == {"Done": "1"}
 
 
 async def test_retention_period_of_answers_can_be_set_and_removed():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event()
         ada, path = await browser(), f"/console/events/{event}/privacy"
         assert "until you delete them" in await ada.open(f"/console/events/{event}/settings/advanced")
         await ada.open(path)
@@ -684,15 +693,15 @@ async def test_retention_period_of_answers_can_be_set_and_removed():
         assert re.search(r'aria-invalid="true"[^>]*value="soon"', text)
         text = await ada.send({"delete": "1", "days": "30"}, path)
         assert "31\N{NO-BREAK SPACE}May 2031" in text
-        assert (await house.organizer.get(f"/v1/events/{event}")).json()["answers_kept_days"] == 30
+        assert (await platform.organizer.get(f"/v1/events/{event}")).json()["answers_kept_days"] == 30
         await ada.open(path)
         assert "until you delete them" in await ada.send({"days": "30"})
 
 
 async def test_extras_are_listed_below_their_ticket():
     """A question label that ends in punctuation gets no extra colon."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
             categories=[
                 {"key": "std", "title": "Standard"},
                 {"key": "eat", "title": "Dinner", "addon_to": []},
@@ -703,7 +712,7 @@ async def test_extras_are_listed_below_their_ticket():
             {"category": "std", "addons": ["eat"], "answers": {"diet": "Soup"}},
             {"category": "std", "attendee": {"name": "Bob"}},
         ]
-        response = await house.register(event, person("Ada") | {"seats": seats})
+        response = await platform.register(event, person("Ada") | {"seats": seats})
         member = await browser()
         page = await member.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         assert page.index("<b>Dinner</b>") < page.index("Bob</small>")
@@ -711,13 +720,13 @@ async def test_extras_are_listed_below_their_ticket():
 
 
 async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
-    async with a_console() as (house, _, browser):
-        event, owner = await house.open_event(), await browser()
-        registration_id = (await house.register(event)).json()["registration"]["id"]
-        await mail(house)
-        for claim in await house.notices.claim(10**15, 9, 1000):
+    async with running_console() as (platform, _, browser):
+        event, owner = await platform.open_event(), await browser()
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
+        await record_mail_notices(platform)
+        for claim in await platform.notices.claim(10**15, 9, 1000):
             result = Result(claim.notice.id, claim.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, 10)
-            await house.notices.finish([result])
+            await platform.notices.finish([result])
         text = await owner.open(f"/console/events/{event}/people/{registration_id}")
         assert "Included in one e-mail for all dates" in text
         assert "does not accept mail" not in text
@@ -726,10 +735,10 @@ async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
 async def test_each_attendee_of_an_order_has_a_row():
     """A second attendee is found by name, and tickets are counted as on the overview. Filters about money
     show the buyer."""
-    async with a_console() as (house, _, browser):
-        event = await an_event(house)
+    async with running_console() as (platform, _, browser):
+        event = await create_paid_event(platform)
         seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
-        await house.register(event, person("Ada") | {"seats": seats})
+        await platform.register(event, person("Ada") | {"seats": seats})
         member, path = await browser(), f"/console/events/{event}/people"
 
         async def names(query):
@@ -744,12 +753,12 @@ async def test_each_attendee_of_an_order_has_a_row():
 
 
 async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
             categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
             payment={"at_door": True},
         )
-        registration_id = (await house.register(event, person(seats=2))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
         member, viewer = await browser(), await browser(Role.VIEWER)
         for action in sorted(DIALOGS.keys() - {"date", "spots"}):  # tested with a series and with a hall
             path = f"/console/events/{event}/people/{registration_id}?open={action}&seat=1"
@@ -760,8 +769,8 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
 
 async def test_whoever_is_added_and_must_pay_online_has_a_visible_deadline():
     """Added people have a deadline only under old rules (version 10). Confirming keeps their ticket."""
-    async with a_console(rules_version=10) as (house, _, browser):
-        event, member = await house.open_event(payment={"online": {}}), await browser()
+    async with running_console(rules_version=10) as (platform, _, browser):
+        event, member = await platform.open_event(payment={"online": {}}), await browser()
         await member.open(f"/console/events/{event}/add")
         text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
         assert re.search(r"€25 has not arrived yet.</b> Reserved for \d+ more minutes", text)

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
-from tests.support.series.series import dates, settled
+from tests.support.series.series import dates, wait_for_series
 from veltrix.console.series.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
 from veltrix.schemas.recurrence import DAYS, Recurrence
 from veltrix.schemas.recurrence_input import read_recurrence
@@ -94,9 +94,9 @@ def test_a_change_keeps_what_the_form_does_not_show():
 
 async def test_an_unticked_first_date_is_not_sold():
     """A series without any date is refused."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
-        event = await house.open_event(starts_at=FIRST, ends_at="2031-03-18T21:00")
+        event = await platform.open_event(starts_at=FIRST, ends_at="2031-03-18T21:00")
         path, form = f"/console/events/{event}/repeat", {"repeat": "day", "end": "count", "count": "2"}
         await ada.open(path)
         await ada.send(form)
@@ -104,5 +104,5 @@ async def test_an_unticked_first_date_is_not_sold():
         await ada.send(form)
         await ada.send(form | {"on.2031-03-19T19:00": "1", "step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
-        await settled(house, series)
-        assert [date["starts_at"] for date in await dates(house, series)] == ["2031-03-19T19:00"]
+        await wait_for_series(platform, series)
+        assert [date["starts_at"] for date in await dates(platform, series)] == ["2031-03-19T19:00"]

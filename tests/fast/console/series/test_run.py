@@ -2,18 +2,18 @@
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.house import person
+from tests.support.console.browsing import Browser, running_console
+from tests.support.platform import person
 from tests.support.printing import pages_of, text_of
-from tests.support.series.series import a_series, dates, jump, settled
+from tests.support.series.series import advance_clock_to, create_weekly_series, dates, wait_for_series
 from tests.support.site.conference import ACCOUNT
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 IN_LAST_ROW = {"seats": [{"category": "std", "spot": "/B/1"}]}
 
 
-async def a_run(house, price=None, **settings):
-    event = await house.open_event(
+async def create_run(platform, price=None, **settings):
+    event = await platform.open_event(
         slug="tempest",
         starts_at="2031-03-18T19:00",
         ends_at="2031-03-18T21:00",
@@ -22,30 +22,32 @@ async def a_run(house, price=None, **settings):
         categories=[{"key": "std", "pools": ["seats"]} | ({"price": price} if price else {})],
         **settings,
     )
-    series = await a_series(house, event=event)
-    return series, [date["event"] for date in await dates(house, series)]
+    series = await create_weekly_series(platform, event=event)
+    return series, [date["event"] for date in await dates(platform, series)]
 
 
 async def test_staff_move_order_to_another_date_keeping_its_seat():
-    async with a_console() as (house, _, sign_in):
-        browser, (_, events) = await sign_in(), await a_run(house)
-        order = (await house.register(events[0], person() | IN_LAST_ROW)).json()
-        assert not (await house.public.get(f"/v1/registrations/{order['link']}/other-dates")).json()["items"]
+    async with running_console() as (platform, _, sign_in):
+        browser, (_, events) = await sign_in(), await create_run(platform)
+        order = (await platform.register(events[0], person() | IN_LAST_ROW)).json()
+        assert not (await platform.public.get(f"/v1/registrations/{order['link']}/other-dates")).json()[
+            "items"
+        ]
         path = f"/console/events/{events[0]}/people/{order['registration']['id']}"
         assert events[2] in await browser.open(f"{path}?open=date")
         await browser.send({"action": "date", "date": events[2]}, path)
-        assert [list(await house.ledger.taken_spots(event)) for event in events[:3]] == [[], [], ["/B/1"]]
+        assert [list(await platform.ledger.taken_spots(event)) for event in events[:3]] == [[], [], ["/B/1"]]
 
 
 async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
-    async with a_console() as (house, _, sign_in):
-        series, events = await a_run(house)
-        sold = await house.register(events[2], person() | IN_LAST_ROW)
-        assert "/B/1" in await house.ledger.taken_spots(events[2]), sold.text
+    async with running_console() as (platform, _, sign_in):
+        series, events = await create_run(platform)
+        sold = await platform.register(events[2], person() | IN_LAST_ROW)
+        assert "/B/1" in await platform.ledger.taken_spots(events[2]), sold.text
         change = {"event": events[0], "patch": {"hall": "A: 1-6"}}
-        (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
-        await settled(house, series)
-        after = await dates(house, series)
+        (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
+        await wait_for_series(platform, series)
+        after = await dates(platform, series)
         assert [date["capacity"] for date in after] == [6, 6, 8, 6, 6, 6]
         assert [date["event"] for date in after if date["problem"]] == [events[2]]
         assert "Last change not applied" in await (await sign_in()).open(f"/console/series/{series}")
@@ -53,40 +55,42 @@ async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
 
 async def test_address_and_door_link_outlast_the_first_date():
     """The link opens no other event, and revoking it closes all dates."""
-    async with a_console() as (house, _, _):
-        (_, events), other = await a_run(house), await house.open_event(slug="other")
+    async with running_console() as (platform, _, _):
+        (_, events), other = await create_run(platform), await platform.open_event(slug="other")
         doors = f"/v1/events/{events[0]}/doors"
-        link = (await house.organizer.post(doors, json={"all_dates": True})).json()
-        jump(house, "2031-03-25T18:00")
-        assert (await house.public.get("/e/acme/tempest")).headers["location"].startswith("/series/acme/")
-        phone, path = Browser(house.client()), link["url"][link["url"].index("/door/") :]
+        link = (await platform.organizer.post(doors, json={"all_dates": True})).json()
+        advance_clock_to(platform, "2031-03-25T18:00")
+        assert (await platform.public.get("/e/acme/tempest")).headers["location"].startswith("/series/acme/")
+        phone, path = Browser(platform.client()), link["url"][link["url"].index("/door/") :]
         assert (await phone.client.get(path.replace(events[0], other))).status_code == 410
         assert f'value="{events[1]}"' in await phone.open(path)
         assert "Change date" in await phone.send({"name": "Tom", "date": events[1]})
         assert "25" in (await phone.client.get(f"/door/{events[1]}/settings")).json()["title"]
-        await house.organizer.delete(f"{doors}/{link['id']}")
+        await platform.organizer.delete(f"{doors}/{link['id']}")
         assert (await phone.client.get(f"/door/{events[1]}")).status_code == 403
 
 
 async def test_a_hall_is_removed_from_all_dates():
     """An event without a hall lacks the field, which the update must still carry."""
-    async with a_console() as (house, _, _):
-        series, events = await a_run(house)
+    async with running_console() as (platform, _, _):
+        series, events = await create_run(platform)
         change = {"event": events[0], "patch": {"hall": None}}
-        (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
-        await settled(house, series)
-        assert "hall" not in (await house.organizer.get(f"/v1/events/{events[-1]}")).json()
+        (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
+        await wait_for_series(platform, series)
+        assert "hall" not in (await platform.organizer.get(f"/v1/events/{events[-1]}")).json()
 
 
 async def test_the_first_address_and_the_poster_lead_to_all_dates():
     """A URL that names a date or selects tickets does not redirect."""
-    async with a_console() as (house, _, sign_in):
-        browser, (series, events) = await sign_in(), await a_run(house)
-        await house.organizer.put(f"/v1/events/{events[0]}/short-address", json={"word": "storm"})
+    async with running_console() as (platform, _, sign_in):
+        browser, (series, events) = await sign_in(), await create_run(platform)
+        await platform.organizer.put(f"/v1/events/{events[0]}/short-address", json={"word": "storm"})
         for path in ("/e/acme/tempest", "/s/storm"):
-            assert (await house.public.get(path, follow_redirects=True)).url.path.startswith("/series/acme/")
+            assert (await platform.public.get(path, follow_redirects=True)).url.path.startswith(
+                "/series/acme/"
+            )
         for path in ("/e/acme/tempest?n.std=2", "/e/acme/tempest-2031-03-25", f"/e/{events[0]}"):
-            assert (await house.public.get(path)).status_code == 200
+            assert (await platform.public.get(path)).status_code == 200
         share, code = f"/console/series/{series}/share", f"/console/events/{events[0]}/qr-code?dates=all"
         assert share in await browser.open(f"/console/events/{events[1]}/share")
         assert code in await browser.open(share)
@@ -94,14 +98,16 @@ async def test_the_first_address_and_the_poster_lead_to_all_dates():
         assert all(part in poster for part in ("/series/acme/", "March", "April"))
 
 
-async def a_moved_sale(house, paid_by):
+async def create_moved_sale(platform, paid_by):
     """Move a box office sale without e-mail address to another date, and return its old and new paths."""
-    await house.adopted()
-    _, events = await a_run(house, {"amount_minor": 1400, "currency": "EUR"}, payment={"transfer": ACCOUNT})
+    await platform.adopted()
+    _, events = await create_run(
+        platform, {"amount_minor": 1400, "currency": "EUR"}, payment={"transfer": ACCOUNT}
+    )
     body = {"scan_id": "sale", "seats": [{"category": "std"}], "name": "Caller", "paid_by": paid_by}
-    till = house.client(await house.new_key("door"))
+    till = platform.client(await platform.new_key("door"))
     old = (await till.post(f"/v1/events/{events[0]}/door-sales", json=body)).json()["registration"]
-    moved = await house.organizer.post(f"/v1/registrations/{old}/other-dates", json={"event": events[1]})
+    moved = await platform.organizer.post(f"/v1/registrations/{old}/other-dates", json={"event": events[1]})
     new = moved.raise_for_status().json()["registration"]
     return f"/events/{events[0]}/people/{old}", f"/events/{events[1]}/people/{new}"
 
@@ -109,17 +115,20 @@ async def a_moved_sale(house, paid_by):
 @pytest.mark.parametrize("paid_by", [None, "at_door"])
 async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
     """A sale that was paid for the original date cannot be undone on the new one."""
-    async with a_console() as (house, _, _):
-        _, new = await a_moved_sale(house, paid_by)
-        till, path = house.client(await house.new_key("door")), "/v1" + new.replace("people", "door-sales")
+    async with running_console() as (platform, _, _):
+        _, new = await create_moved_sale(platform, paid_by)
+        till, path = (
+            platform.client(await platform.new_key("door")),
+            "/v1" + new.replace("people", "door-sales"),
+        )
         assert len((await till.get(path)).json()["codes"]) == 1
         await till.post(f"{path}/undo", json={"scan_id": "undo"})
         assert (await till.get(path)).json()["status"] == ("confirmed" if paid_by else "cancelled")
 
 
 async def test_a_buyer_without_an_address_is_erased_from_both_dates():
-    async with a_console() as (house, _, sign_in):
-        browser, (old, new) = await sign_in(), await a_moved_sale(house, None)
+    async with running_console() as (platform, _, sign_in):
+        browser, (old, new) = await sign_in(), await create_moved_sale(platform, None)
         page = await browser.open(f"/console{new}")
         assert "Caller" in page
         assert not any(part in page for part in ("new?registrations", 'value="tickets"', 'value="remind"'))
@@ -130,9 +139,9 @@ async def test_a_buyer_without_an_address_is_erased_from_both_dates():
 
 async def test_a_buyer_with_an_address_is_not_erased_by_registration():
     """Erasing by registration would miss data that is stored under the e-mail address."""
-    async with a_console() as (house, _, _):
-        _, events = await a_run(house)
-        order = (await house.register(events[0], person())).json()["registration"]
+    async with running_console() as (platform, _, _):
+        _, events = await create_run(platform)
+        order = (await platform.register(events[0], person())).json()["registration"]
         for body in ({}, {"registration": order["id"]}):
-            response = await house.organizer.post(f"/v1/events/{events[0]}/erasures", json=body)
+            response = await platform.organizer.post(f"/v1/events/{events[0]}/erasures", json=body)
             assert response.status_code == 422 and "/email" in response.text

@@ -5,68 +5,75 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.platform import person
 from tests.support.series.priced_dates import PRICED
-from tests.support.series.series import a_series, dates, settled
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.ports.members import Role
 from veltrix.series.updates import SeriesUpdates
 
 DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
-async def pottery(house, **changes):
+async def create_pottery_series(platform, **changes):
     """Create a series of four dates, and return its id and their event ids."""
-    event = await house.open_event(title="Töpfern & Tee", **DAY, **changes)
-    series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=4")
-    return series, [date["event"] for date in await dates(house, series)]
+    event = await platform.open_event(title="Töpfern & Tee", **DAY, **changes)
+    series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
+    return series, [date["event"] for date in await dates(platform, series)]
 
 
 async def test_old_series_slugs_keep_working_and_stay_reserved_until_dissolved():
-    async with a_console() as (house, _, browser):
-        ada, (series, _), (other, _) = await browser(), await pottery(house), await pottery(house)
+    async with running_console() as (platform, _, browser):
+        ada, (series, _), (other, _) = (
+            await browser(),
+            await create_pottery_series(platform),
+            await create_pottery_series(platform),
+        )
         assert "/series/acme/toepfern-tee-2" in await ada.open(f"/console/series/{other}/share")
         await ada.open(f"/console/series/{series}/share")
         assert "is not a valid slug" in await ada.send({"slug": "a/b"})
         assert 'href="/series/acme/clay-club"' in await ada.send({"slug": " Clay Club"})
         for path in ("/series/acme/toepfern-tee", "/series/acme/clay-club", f"/e/acme/{series}"):
-            assert "Töpfern" in (await house.public.get(path)).text
-            assert (await house.public.get(f"{path}/dates")).status_code == 200
-        assert (await house.public.get("/series/others/clay-club")).status_code == 404
-        taken = await house.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
+            assert "Töpfern" in (await platform.public.get(path)).text
+            assert (await platform.public.get(f"{path}/dates")).status_code == 200
+        assert (await platform.public.get("/series/others/clay-club")).status_code == 404
+        taken = await platform.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
         assert "is taken" in taken.text
-        await house.organizer.delete(f"/v1/series/{series}")
-        freed = await house.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
+        await platform.organizer.delete(f"/v1/series/{series}")
+        freed = await platform.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
         assert freed.json()["slug"] == "toepfern-tee"
 
 
 async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
-    async with a_console() as (house, _, browser):
-        ada, (series, events) = await browser(), await pottery(house, payment={"at_door": True})
-        await house.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
-        await house.organizer.patch(f"/v1/events/{events[2]}", json={"description": "Glazing"})
+    async with running_console() as (platform, _, browser):
+        ada, (series, events) = (
+            await browser(),
+            await create_pottery_series(platform, payment={"at_door": True}),
+        )
+        await platform.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
+        await platform.organizer.patch(f"/v1/events/{events[2]}", json={"description": "Glazing"})
         await ada.open(f"/console/events/{series}/settings/venue")
         assert "Saved." in await ada.send({"venue": "Quay 12"})
-        await settled(house, series)
+        await wait_for_series(platform, series)
         await ada.open(f"/console/series/{series}/new-date")
         assert "in the future" in await ada.send({"add": "2020-01-01T10:00"})
         assert "Date added." in await ada.send({"add": "2031-05-01T10:00"})
-        await settled(house, series)
+        await wait_for_series(platform, series)
         venues = [
-            (await house.organizer.get(f"/v1/events/{date['event']}")).json()["venue"]["values"]["en"]
-            for date in await dates(house, series)
+            (await platform.organizer.get(f"/v1/events/{date['event']}")).json()["venue"]["values"]["en"]
+            for date in await dates(platform, series)
         ]
         assert venues == ["Quay 12", "The old mill", "Quay 12", "Quay 12", "Quay 12"]
 
 
 async def test_other_pages_of_events_do_not_act_on_a_series():
     """Those pages redirect to the series. Viewers and members without access to it cannot change it."""
-    async with a_console() as (house, _, browser):
-        ada, (series, events) = await browser(), await pottery(house)
+    async with running_console() as (platform, _, browser):
+        ada, (series, events) = await browser(), await create_pottery_series(platform)
         await ada.open(f"/console/events/{series}/settings/venue")
         await ada.send({"action": "cancel", "sure": "cancel_event"}, f"/console/events/{series}")
         assert ada.page.url.path == f"/console/series/{series}"
-        assert [date["status"] for date in await dates(house, series)] == ["open"] * 4
+        assert [date["status"] for date in await dates(platform, series)] == ["open"] * 4
         limited, viewer = await browser(Role.MANAGER, events=(events[0],)), await browser(Role.VIEWER)
         assert (await limited.client.get(f"/console/events/{series}/settings")).status_code == 404
         assert "/options/" not in await viewer.open(f"/console/series/{series}")
@@ -74,10 +81,10 @@ async def test_other_pages_of_events_do_not_act_on_a_series():
 
 
 async def test_person_has_one_row_with_all_dates_and_amount_due():
-    async with a_console() as (house, _, browser):
-        ada, (series, events) = await browser(), await pottery(house, **PRICED)
+    async with running_console() as (platform, _, browser):
+        ada, (series, events) = await browser(), await create_pottery_series(platform, **PRICED)
         for event, name in ((events[0], "Bo"), (events[2], "Bo"), (events[2], "Cy")):
-            assert (await house.register(event, person(name) | {"payment": "at_door"})).is_success
+            assert (await platform.register(event, person(name) | {"payment": "at_door"})).is_success
         page = await ada.open(f"/console/series/{series}/attendees")
         assert (page.count("bo@example.org"), page.count("cy@example.org")) == (1, 1)
         assert re.findall(r">(\d+\s\w+) 2031</a>", page) == ["18\xa0Mar", "1\xa0Apr", "1\xa0Apr"]
@@ -87,40 +94,40 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
 
 
 async def test_a_dialog_changes_only_its_own_options():
-    async with a_console() as (house, _, browser):
-        ada, (series, _) = await browser(), await pottery(house)
+    async with running_console() as (platform, _, browser):
+        ada, (series, _) = await browser(), await create_pottery_series(platform)
         await ada.open(f"/console/series/{series}/options/booking")
         assert "Date changes until 2 days before" in await ada.send({"changeable_until": "48", "open": "1"})
         await ada.open(f"/console/series/{series}/options/warning")
         assert 'id="people-error"' in await ada.send({"people": "0"})
         assert "Below 4, 3 days before" in await ada.send({"people": "4"})
-        saved = (await house.organizer.get(f"/v1/series/{series}")).json()
+        saved = (await platform.organizer.get(f"/v1/series/{series}")).json()
         assert (saved["open"], saved["changeable_until"]) == (True, 48)
 
 
 async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date():
     """Single-use codes belong to single dates, so the tab offers none."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 2500, "currency": "EUR"}}
         ada = await browser()
-        series, events = await pottery(house, categories=[ticket], payment={"at_door": True})
+        series, events = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
         for name in ("Bo", "Cy"):
-            assert (await house.register(events[2], person(name))).is_success
+            assert (await platform.register(events[2], person(name))).is_success
         path = f"/console/events/{series}/tickets"
         assert "add=b" not in await ada.open(path)
         await ada.open(f"{path}?edit=t-std")
         price = re.search(r'name="([^"]*price)"', ada.page.text)[1]
         assert "Saved." in await ada.send({price: "30"})
-        await settled(house, series)
+        await wait_for_series(platform, series)
         for event in events:
-            (saved,) = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+            (saved,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
             assert saved["price"]["amount_minor"] == 3000
         await ada.open(f"{path}?edit=seats")
         await ada.send({"p0.seats": "1"})
         assert ada.page.status_code == 422
 
 
-def held_back(monkeypatch, owner, method):
+def block_method(monkeypatch, owner, method):
     """Make a method wait until the returned event is set."""
     released, original = asyncio.Event(), getattr(owner, method)
 
@@ -138,12 +145,15 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
 
     A course's total appears only when all dates have the new price.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 18000, "currency": "EUR"}}
         ada = await browser()
-        series, _ = await pottery(house, categories=[ticket], payment={"at_door": True})
-        await house.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
-        released, tickets = held_back(monkeypatch, SeriesUpdates, step), f"/console/events/{series}/tickets"
+        series, _ = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
+        await platform.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
+        released, tickets = (
+            block_method(monkeypatch, SeriesUpdates, step),
+            f"/console/events/{series}/tickets",
+        )
         await ada.open(f"{tickets}?edit=t-std")
         pages = [await ada.send({"t0.price": "30"}), await ada.open(f"/console/series/{series}")]
         calendar = await ada.open(f"/console/series/{series}/calendar")
@@ -152,7 +162,7 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
             assert re.findall(r"€[\d,.]+", page) == ["€30"]
             assert "still being updated" in page and "data-refresh" in page and "edited" not in page
         assert "€" not in calendar
-        await settled(house, series)
+        await wait_for_series(platform, series)
         for path in (tickets, f"/console/series/{series}"):
             page = await ada.open(path)
             assert "€120 for 4 dates" in page and "data-refresh" not in page
@@ -160,7 +170,7 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
 
 async def test_a_new_course_has_one_price_and_asks_for_its_days():
     """Single dates have fields only once somebody edits them."""
-    async with a_console() as (_, _, browser):
+    async with running_console() as (_, _, browser):
         ada = await browser()
         assert "Price for the whole course" not in await ada.open("/console/events/new")
         course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}

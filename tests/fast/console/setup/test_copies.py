@@ -1,6 +1,6 @@
 """Copying an event to a new date in the console."""
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.console.setup.copies import next_times
 
 PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})
@@ -8,9 +8,9 @@ PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-0
 
 async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
     """Other times move by the same number of days and keep their local hour."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
-        event = await house.open_event(
+        event = await platform.open_event(
             starts_at="2031-03-20T19:00",
             ends_at="2031-03-21T01:00",
             time_zone="Europe/Berlin",
@@ -22,20 +22,22 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         )
         texts = {"en": {"subject": "Soon", "text": "See you"}}
         for send in ({}, *({"send": schedule} for schedule in PLANNED)):
-            response = await house.organizer.post(
+            response = await platform.organizer.post(
                 f"/v1/events/{event}/messages", json={"texts": texts} | send
             )
             assert response.status_code == 201, response.text
         branding = {"name": "Sea Club", "colour": "#0a7d5a"}
-        assert (await house.organizer.put(f"/v1/events/{event}/branding", json=branding)).status_code == 200
+        assert (
+            await platform.organizer.put(f"/v1/events/{event}/branding", json=branding)
+        ).status_code == 200
         path = f"/console/events/{event}/copy"
         assert "Copy 2 scheduled messages" in await ada.open(path)
-        old = (await house.organizer.get(f"/v1/events/{event}")).json()
+        old = (await platform.organizer.get(f"/v1/events/{event}")).json()
         code = f"code.{old['access_codes'][0]['id']}"
         times = {"begins": "2031-04-10T20:00", "ends": "2031-04-11T01:00"}
         await ada.send({"title": "Again", "messages": "1", code: "NEW"} | times, path)
         assert ada.page.url.query == b"done=copied", ada.page.text
-        new = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        new = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert (new["slug"], new["status"], new["starts_at"]) == ("again", "draft", "2031-04-10T20:00")
         assert [(code["label"], code["code"]) for code in new["access_codes"]] == [
             ("Friends", "NEW"),
@@ -47,9 +49,9 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         )
         unchanged = ("categories", "pools", "form", "passing_on")
         assert [new[name] for name in unchanged] == [old[name] for name in unchanged]
-        copied_branding = (await house.organizer.get(f"/v1/events/{new['id']}/branding")).json()
+        copied_branding = (await platform.organizer.get(f"/v1/events/{new['id']}/branding")).json()
         assert branding.items() <= copied_branding.items()
-        messages = (await house.organizer.get(f"/v1/events/{new['id']}/messages")).json()["items"]
+        messages = (await platform.organizer.get(f"/v1/events/{new['id']}/messages")).json()["items"]
         assert sorted(message["sends_at"] for message in messages) == [
             "2031-03-22T08:00:00.000Z",
             "2031-04-09T18:00:00.000Z",

@@ -6,22 +6,30 @@ from html import unescape
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, opened, submit
-from tests.support.house import person
-from tests.support.series.series import dates, settled
+from tests.support.console.kinds import (
+    BLOOD_DRIVE,
+    CAMP,
+    PARENTS_EVENING,
+    THEATRE,
+    TOURS,
+    create_and_open,
+    submit,
+)
+from tests.support.platform import person
+from tests.support.series.series import dates, wait_for_series
 from tests.support.slots import MUSEUM, visit
 
 MEETUP = {"kind": "free", "begins": "2031-01-20T14:00", "ends": "2031-01-20T19:00"}
 
 
-def words(page):
+def page_text(page):
     return " ".join(unescape(re.sub("<[^>]+>", " ", page)).split())
 
 
 def tabs(page):
-    return words(re.search(r'<nav class="tabs".*?</nav>', page, re.DOTALL)[0]).split()
+    return page_text(re.search(r'<nav class="tabs".*?</nav>', page, re.DOTALL)[0]).split()
 
 
 @pytest.mark.parametrize(
@@ -39,12 +47,12 @@ def tabs(page):
 )
 async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, summary, capacity, own_tabs):
     """The console has a working tab for each part of the event, and nothing is unsellable."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        assert summary in words(await submit(member, typed | {"look": "1"}))
-        event = await opened(house, member, typed)
+        assert summary in page_text(await submit(member, typed | {"look": "1"}))
+        event = await create_and_open(platform, member, typed)
         assert {pool["capacity"] for pool in event["pools"]} == {capacity}
-        assert "unsellable" not in (await house.organizer.get("/v1/tasks")).text
+        assert "unsellable" not in (await platform.organizer.get("/v1/tasks")).text
         home = await member.open(member.page.url.path)
         assert tabs(home) == [*own_tabs.split(), "Messages", "Check-in", "Settings"]
         for path in re.findall(r'href="([^"]+)"', home.partition('class="tabs"')[2].partition("</nav>")[0]):
@@ -75,39 +83,39 @@ async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, 
 )
 async def test_a_wrong_input_is_shown_at_its_field_and_creates_nothing(typed, field, value):
     """The form keeps its kind and its other inputs."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         page = await submit(await browser(), typed | {field: value})
         assert re.findall(r'class="error" id="([\w.]+)-error"', page) == [field]
         assert (form_of(page)["kind"], form_of(page)["title"]) == (typed["kind"], "Harbour days")
-        assert (await house.organizer.get("/v1/events")).json()["items"] == []
+        assert (await platform.organizer.get("/v1/events")).json()["items"] == []
 
 
 async def test_a_parent_books_one_time_with_each_host():
     """The slots appear neither as an extra nor in the programme, and a new host gets the same times."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        event = (await opened(house, member, PARENTS_EVENING))["id"]
+        event = (await create_and_open(platform, member, PARENTS_EVENING))["id"]
         for second, is_booked in (("subject-1/5", False), ("subject-2/5", True)):
             slots = [{"category": "slots", "slot": slot} for slot in ("subject-1/1", second)]
             body = person() | {"seats": [{"category": "ticket", "timed_addons": slots}]}
-            assert (await house.register(event, body)).is_success == is_booked
+            assert (await platform.register(event, body)).is_success == is_booked
         base = f"/console/events/{event}"
         assert "Appointment" not in await member.open(f"{base}/tickets")
         assert "Subject 1" not in await member.open(f"{base}/programme")
         page = await member.send(form_of(await member.open(f"{base}/slots/new")) | {"titles": "Art"})
         assert "2 of 738 booked" in page
-        pools = (await house.organizer.get(f"/v1/events/{event}")).json()["pools"]
+        pools = (await platform.organizer.get(f"/v1/events/{event}")).json()["pools"]
         assert [pool["capacity"] for pool in pools] == [738, 738]
 
 
 async def test_appointments_that_are_added_to_a_meetup_raise_its_capacity():
     """By default, each ticket can book one appointment."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        event = (await opened(house, member, MEETUP))["id"]
+        event = (await create_and_open(platform, member, MEETUP))["id"]
         initial = form_of(await member.open(f"/console/events/{event}/slots/new"))
         await member.send(initial | {"kind": "only", "titles": "Donation", "minutes": "15", "capacity": "4"})
-        changed = (await house.organizer.get(f"/v1/events/{event}")).json()
+        changed = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert [pool["capacity"] for pool in changed["pools"]] == [80, 80]
         assert changed["programme"][0]["slots"]["once"]
 
@@ -117,22 +125,23 @@ async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
 
     A few dates are shown as a list, and share the picture of their series.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
         pools = [{"key": "front", "capacity": 4}, {"key": "rear", "capacity": 6}]
-        source = await house.open_event(
+        source = await platform.open_event(
             hall="[front]\nA: 1-4\n[rear]\nB: 1-6",
             pools=pools,
             categories=[{"key": "std", "pools": ["rear"]}],
         )
         assert "begins.3" in form_of(await submit(member, THEATRE | {"add_date": "1"}))
-        event = await opened(house, member, THEATRE | {"hall": source})
-        starts = [date["starts_at"][8:] for date in await dates(house, event["series"])]
+        event = await create_and_open(platform, member, THEATRE | {"hall": source})
+        starts = [date["starts_at"][8:] for date in await dates(platform, event["series"])]
         assert starts == ["07T19:30", "08T19:30", "09T15:00"]
         offer = [(*ticket["pools"], ticket["price"]["amount_minor"]) for ticket in event["categories"]]
         assert offer == [("front", 2400), ("front", 1200), ("rear", 2400), ("rear", 1200)]
         pages = [
-            (await house.public.get(f"/e/{path}")).text for path in (f"acme/{event['series']}", event["id"])
+            (await platform.public.get(f"/e/{path}")).text
+            for path in (f"acme/{event['series']}", event["id"])
         ]
         assert 'class="month"' not in pages[0] and "15:00" in pages[0]
         assert len({re.search(r'linearGradient id="\w+"', page)[0] for page in pages}) == 1
@@ -140,11 +149,11 @@ async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
 
 async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
     """New dates of an endless series are then open too."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
         await submit(member, TOURS)
         series = member.page.url.path.rpartition("/")[2]
-        await settled(house, series)
+        await wait_for_series(platform, series)
         page = await member.open(f"/console/series/{series}")
         opening = unescape(re.search(r'href="([^"]+what=open[^"]+)"', page)[1])
         seller = f"/console/legal?back=/console/events/{series}"
@@ -157,29 +166,29 @@ async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
         await member.open(opening)
         await member.send({})
         await asyncio.sleep(10)
-        assert {date["status"] for date in await dates(house, series)} == {"open"}
-        assert (await house.organizer.get(f"/v1/series/{series}")).json()["open"]
+        assert {date["status"] for date in await dates(platform, series)} == {"open"}
+        assert (await platform.organizer.get(f"/v1/series/{series}")).json()["open"]
 
 
 async def test_tours_begin_on_their_first_weekday_and_are_one_choice_of_times():
     """Whoever books several dates without a time is asked for one."""
-    async with a_console() as (house, _, browser):
-        event = await opened(house, await browser(), TOURS)
+    async with running_console() as (platform, _, browser):
+        event = await create_and_open(platform, await browser(), TOURS)
         assert (event["starts_at"], event["ends_at"]) == ("2027-04-10T11:00", "2027-04-10T15:30")
-        page = (await house.public.get(f"/e/{event['id']}")).text
+        page = (await platform.public.get(f"/e/{event['id']}")).text
         assert page.count('class="times"') == 1 and "Programme" not in page
-        several = await house.public.get(f"/e/acme/{event['series']}/dates?all=1&n.ticket=1&step=details")
+        several = await platform.public.get(f"/e/acme/{event['series']}/dates?all=1&n.ticket=1&step=details")
         assert "Please choose a time." in several.text
 
 
 async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
     """A new message goes to all upcoming dates, and a new link for helpers is valid on all."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        event = await opened(house, member, TOURS)
+        event = await create_and_open(platform, member, TOURS)
         base = f"/console/series/{event['series']}"
         for name, slot in (("Early", "at-1100/1"), ("Late", "at-1400/1")):
-            await house.register(
+            await platform.register(
                 event["id"], person(name) | {"seats": [{"category": "ticket", "slot": slot}]}
             )
         people = await member.open(f"{base}/attendees?slot=at-1400")
@@ -198,51 +207,51 @@ async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
 )
 async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
     """Children need a name and a birth date but no address, and the second child gets the discount."""
-    async with a_console() as (house, _, browser):
-        event = await opened(house, await browser(), CAMP | {"meets": meets})
+    async with running_console() as (platform, _, browser):
+        event = await create_and_open(platform, await browser(), CAMP | {"meets": meets})
         assert [(day["starts_at"][11:], day["ends_at"][11:]) for day in event["days"]] == [
             ("09:00", "16:00")
         ] * days
-        page = (await house.public.get(f"/e/{event['id']}?step=details&n.ticket=2")).text
+        page = (await platform.public.get(f"/e/{event['id']}?step=details&n.ticket=2")).text
         assert {"s0.attendee", "s1.attendee", "s1.q.born", "q.phone"} <= form_of(page).keys()
         assert "q.guardian" in page and "s1.email" not in page and "€324" in page
 
 
 async def test_a_camp_order_is_edited_with_the_childs_name():
     """The label is that of the checkout, and does not suggest that the parent attends."""
-    async with a_console() as (house, _, browser):
-        event = await opened(house, await browser(), CAMP)
+    async with running_console() as (platform, _, browser):
+        event = await create_and_open(platform, await browser(), CAMP)
         path = f"/e/{event['id']}"
-        fields = form_of((await house.public.get(f"{path}?step=details&n.ticket=1")).text)
+        fields = form_of((await platform.public.get(f"{path}?step=details&n.ticket=1")).text)
         fields |= {"name": "Bo", "email": "bo@example.org", "q.phone": "030123456", "q.guardian": "true"}
         fields |= {"s0.attendee": "Cy", "s0.q.born": "2022-01-01"}
-        placed = await house.public.post(path, data=fields, follow_redirects=True)
-        assert "Child’s name" in (await house.public.get(f"{placed.url.path}/change")).text
+        placed = await platform.public.post(path, data=fields, follow_redirects=True)
+        assert "Child’s name" in (await platform.public.get(f"{placed.url.path}/change")).text
 
 
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
     """Processes of the last release cannot send such a message, so pinned rules refuse it."""
-    async with a_console(rules_version=12) as (house, _, browser):
-        member, event = await browser(), await house.open_event(**MUSEUM)
+    async with running_console(rules_version=12) as (platform, _, browser):
+        member, event = await browser(), await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
-            await house.register(event, visit(name, "entry/1", slot))
+            await platform.register(event, visit(name, "entry/1", slot))
         for slot, names in (("tour", ["Bo", "Ada"]), ("tour/2", ["Bo"]), ("tou", [])):
-            result = (await house.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
+            result = (await platform.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
             assert [order["contact"]["name"] for order in result["items"]] == names
         page = await member.open(f"/console/events/{event}/messages/new?slot=tour/2")
         assert "<b>Tour, 19:30</b>" in page and form_of(page)["slot"] == "tour/2"
         message = {"to": {"slot": "tour"}, "texts": {"en": {"subject": "Gate", "text": "North"}}}
-        refused = await house.organizer.post(f"/v1/events/{event}/messages", json=message)
+        refused = await platform.organizer.post(f"/v1/events/{event}/messages", json=message)
         assert "upgrade_in_progress" in refused.text
 
 
 async def test_guests_without_an_address_are_added_as_distinct_people():
     """The public still needs an address."""
-    async with a_console() as (house, _, browser):
-        member, event = await browser(), await house.open_event(one_per_email=True)
+    async with running_console() as (platform, _, browser):
+        member, event = await browser(), await platform.open_event(one_per_email=True)
         for name in ("Ada", "Bo"):
             await member.send(form_of(await member.open(f"/console/events/{event}/add")) | {"name": name})
             assert member.page.url.query == b"done=added"
         body = person() | {"contact": {"name": "Cy", "email": ""}}
-        assert (await house.register(event, body)).status_code == 422
-        assert (await house.register(event, body | {"mail": False})).is_client_error
+        assert (await platform.register(event, body)).status_code == 422
+        assert (await platform.register(event, body | {"mail": False})).is_client_error

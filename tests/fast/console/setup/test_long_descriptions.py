@@ -1,25 +1,25 @@
 """Long descriptions fit the console's forms, and too long ones get advice."""
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from veltrix.domain import limits
 
 
 async def test_longest_non_ascii_description_fits_the_form_size_limit():
     """URL encoding triples each non-ASCII byte."""
-    async with a_console() as (house, _, browser):
-        member, event = await browser(), await house.open_event()
+    async with running_console() as (platform, _, browser):
+        member, event = await browser(), await platform.open_event()
         await member.open(f"/console/events/{event}/settings/details")
         await member.send({"description": "語" * limits.DESCRIPTION_MAX_CHARS})
-        assert (await house.organizer.get(f"/v1/events/{event}")).text.count(
+        assert (await platform.organizer.get(f"/v1/events/{event}")).text.count(
             "語"
         ) >= limits.DESCRIPTION_MAX_CHARS
 
 
 async def test_too_much_text_is_refused_with_advice():
     """Each description is within its own limit."""
-    async with a_console() as (house, _, _browser):
+    async with running_console() as (platform, _, _browser):
         description = dict.fromkeys(("en", "de", "fr", "it"), "ä" * limits.DESCRIPTION_MAX_CHARS)
-        response = await house.organizer.patch(
-            f"/v1/events/{await house.open_event()}", json={"description": description}
+        response = await platform.organizer.patch(
+            f"/v1/events/{await platform.open_event()}", json={"description": description}
         )
         assert (response.status_code, "all languages count together" in response.text) == (413, True)

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.console.opening import SELLER
 from veltrix.console.common.forms import short_name
@@ -27,7 +27,7 @@ NOW = datetime(2026, 12, 21, tzinfo=UTC)
 
 
 async def test_event_is_created_as_draft_and_opened_in_console():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         await ada.send(FIELDS)
@@ -35,7 +35,7 @@ async def test_event_is_created_as_draft_and_opened_in_console():
         event = ada.page.url.path.rpartition("/")[2]
         await ada.send({"action": "open"})
         await ada.send(SELLER | {"tax": "none", "returning": "yes"}, f"/console/events/{event}/opening")
-        created = (await house.public.get(f"/v1/events/{event}")).json()
+        created = (await platform.public.get(f"/v1/events/{event}")).json()
         assert (created["status"], created["slug"]) == ("open", "muellers-dev-days")
         assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [
             19950,
@@ -51,14 +51,14 @@ async def test_event_is_created_as_draft_and_opened_in_console():
 )
 async def test_every_kind_of_event_can_be_opened(kind, language):
     """Each kind is tested with and without a price. Generated texts use the language of the page."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada, page = await browser(), f"/console/events/new?lang={language}"
         for price in ("", "120"):
             await ada.open(page)
             await ada.send(FIELDS | {"kind": kind, "seats": "", "price": price}, page)
             event = ada.page.url.path.split("/")[3]
             assert ada.page.url.path.endswith("/days/plan") == (kind == "course")
-            opened = await house.organizer.post(f"/v1/events/{event}/open")
+            opened = await platform.organizer.post(f"/v1/events/{event}/open")
             assert opened.status_code == 200, opened.text
             created = opened.json()
             titles = [created["title"], *(ticket_type["title"] for ticket_type in created["categories"])]
@@ -104,12 +104,12 @@ def test_form_from_previous_release_is_converted():
 
 
 async def test_second_event_with_same_title_gets_numbered_slug():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         for _ in range(2):
             await ada.open("/console/events/new")
             await ada.send(FIELDS)
-        slugs = [event["slug"] for event in (await house.organizer.get("/v1/events")).json()["items"]]
+        slugs = [event["slug"] for event in (await platform.organizer.get("/v1/events")).json()["items"]]
         assert sorted(slugs) == ["muellers-dev-days", "muellers-dev-days-2"]
 
 
@@ -117,7 +117,7 @@ async def test_second_event_with_same_title_gets_numbered_slug():
 async def test_mistakes_are_shown_at_their_fields(language):
     """The input is preserved, and the message is in the language of the page."""
     words, page = texts(language, "console")["new_event"], f"/console/events/new?lang={language}"
-    async with a_console() as (_, _sign_ins, browser):
+    async with running_console() as (_, _sign_ins, browser):
         ada = await browser()
         await ada.open(page)
         for field, value, fault in (
@@ -137,7 +137,7 @@ async def test_mistakes_are_shown_at_their_fields(language):
 
 async def test_prices_are_read_in_the_language_of_the_page():
     """An ambiguous amount is refused with an explanation at its field."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
@@ -153,14 +153,14 @@ async def test_prices_are_read_in_the_language_of_the_page():
         assert '<option value="GBP" selected>' in await ada.open("/console/events/new")
         await ada.open("/console/events/new?lang=de")
         await ada.send(FIELDS | {"currency": "EUR", "price": "1.250"}, "/console/events/new?lang=de")
-        created = (await house.organizer.get("/v1/events")).json()["items"]
+        created = (await platform.organizer.get("/v1/events")).json()["items"]
         assert [event["categories"][0]["price"] for event in created] == [
             {"amount_minor": 125000, "currency": currency} for currency in ("GBP", "EUR")
         ]
 
 
 async def test_live_preview_shows_input_and_ignores_invalid_values():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         page = await ada.open("/console/events/new")
         assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "other", "conference"]
@@ -175,7 +175,7 @@ async def test_live_preview_shows_input_and_ignores_invalid_values():
         for changes, priced in (({}, True), ({"price": "much", "begins": "soon", "seats": "x"}, False)):
             preview_card = (await ada.send(typed | changes | {"look": "1"})).partition("data-previewed")[2]
             assert ("Soirée &lt;b&gt;" in preview_card, "€12" in preview_card) == (True, priced)
-        assert (await house.organizer.get("/v1/events")).json()["items"] == []
+        assert (await platform.organizer.get("/v1/events")).json()["items"] == []
 
 
 def test_slug_is_ascii_and_never_empty():
@@ -188,7 +188,7 @@ async def test_editing_a_default_text_drops_its_default_translations():
 
     The organizer's own translations are kept.
     """
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         languages = {"language.en": "1", "language.de": "1"}
@@ -198,7 +198,7 @@ async def test_editing_a_default_text_drops_its_default_translations():
         await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
         editor = form_of(await ada.open(f"{path}/tickets?edit=t-reduced"))
         await ada.send({name: "Maps" if text == "Reduced" else text for name, text in editor.items()})
-        created = (await house.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
+        created = (await platform.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
         maps = next(ticket_type for ticket_type in created["categories"] if ticket_type["key"] == "reduced")
         changed = created["description"], created["form"]["questions"][1]["label"], maps["title"]
         assert [value["values"] for value in changed] == [
@@ -212,24 +212,24 @@ async def test_editing_a_default_text_drops_its_default_translations():
 
 
 async def test_the_next_event_has_the_vat_and_payment_of_the_last():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ticket = {"key": "std", "price": {"amount_minor": 500}, "tax_percent": 5.5}
-        await house.open_event(categories=[ticket], payment={"at_door": True})
+        await platform.open_event(categories=[ticket], payment={"at_door": True})
         ada = await browser()
         defaults = form_of(await ada.open("/console/events/new"))
         await ada.send(
             defaults | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"}
         )
-        created = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        created = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert (created["categories"][0]["tax_percent"], created["payment"]["at_door"]) == (5.5, True)
 
 
 async def test_a_new_event_begins_with_the_languages_that_the_organizer_chose():
     """The language of the console comes first, because the title is written in it."""
-    async with a_console() as (house, _, browser):
-        await house.organizer.put("/v1/branding", json={"languages": ["fr", "en"]})
+    async with running_console() as (platform, _, browser):
+        await platform.organizer.put("/v1/branding", json={"languages": ["fr", "en"]})
         ada = await browser()
         await ada.open("/console/events/new")
         await ada.send(FIELDS)
-        created = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        created = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert created["languages"] == ["en", "fr"]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 
 TALK = {
     "time": "09:30",
@@ -17,8 +17,8 @@ TALK = {
 
 async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
     """The fields are those of release 0.7. Times after midnight sort last."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(programme=[TALK]), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(programme=[TALK]), await browser()
         await member.open(f"/console/events/{event}/settings/item")
         typed = {
             "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
@@ -27,7 +27,7 @@ async def test_programme_table_is_saved_sorted_with_translations_and_without_emp
             "r3.title": "", "r3.time": "", "r3.details": "",
         }  # fmt: skip
         assert "Saved." in await member.send(typed, f"/console/events/{event}/programme")
-        programme = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
+        programme = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert [item["title"]["values"][item["title"]["default"]] for item in programme] == [
             "Welcome",
             "Dinner",
@@ -38,8 +38,8 @@ async def test_programme_table_is_saved_sorted_with_translations_and_without_emp
 
 
 async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
         await member.open(f"/console/events/{event}/settings/item")
         text = await member.send({"r0.title": "Talk 1", "r0.time": "noon"})
         assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r0.time"]
@@ -51,8 +51,8 @@ async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
 
 
 async def test_concurrent_edits_follow_moved_items_and_refuse_conflicts():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
         ada, bo, cy = await browser(), await browser(), await browser()
         page = await ada.open(f"/console/events/{event}/programme")
         talk, lunch = re.findall(r'href="([^"]+row=[^"]+)"', page)
@@ -61,19 +61,19 @@ async def test_concurrent_edits_follow_moved_items_and_refuse_conflicts():
         await bo.send(first | {"r1.title": "Soup"})
         await cy.send(second | {"r1.title": "Salad"})
         assert cy.page.status_code == 412
-        (item,) = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
+        (item,) = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert item["title"]["values"] == {"en": "Soup"}
 
 
 async def test_public_programme_is_grouped_by_day_translated_and_escaped():
-    async with a_house() as house:
+    async with running_platform() as platform:
         second = {"time": "10:00", "title": "<b>Tide</b>", "day": 2}
-        event = await house.open_event(programme=[TALK, second], ends_at="2031-05-02T18:00")
-        text = (await house.public.get(f"/e/{event}?lang=de")).text.replace("\u00a0", " ")
+        event = await platform.open_event(programme=[TALK, second], ends_at="2031-05-02T18:00")
+        text = (await platform.public.get(f"/e/{event}?lang=de")).text.replace("\u00a0", " ")
         assert "<b>Eröffnung</b>" in text
         assert "&lt;b&gt;Tide&lt;/b&gt;" in text
         assert re.findall("<h3>([^<]+)</h3>", text) == ["Donnerstag, 1. Mai 2031", "Freitag, 2. Mai 2031"]
-        refused = await house.organizer.patch(
+        refused = await platform.organizer.patch(
             f"/v1/events/{event}", json={"programme": [TALK | {"time": "9.30"}]}
         )
         assert refused.json()["errors"][0]["field"] == "/programme/0/time"

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
-from tests.support.rescheduling import VISITS, Show, a_show, settle
+from tests.support.console.browsing import running_console
+from tests.support.rescheduling import VISITS, EventClient, open_event_client, settle
 from tests.support.slots import DAY_TICKETS, EVENING
 
 LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
@@ -20,8 +20,8 @@ async def first_response(browser, path, **fields):
 
 async def test_confirmation_lists_everything_that_moves_with_the_event():
     """Nothing changes until it is confirmed. Invalid times are refused before the confirmation."""
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house, VISITS), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform, VISITS), await sign_in()
         await show.order(seats=[{"category": "std", "slot": "visit/2"}])
         await show.call("POST", "/doors")
         path = f"{show.console}/settings/time"
@@ -37,8 +37,8 @@ async def test_confirmation_lists_everything_that_moves_with_the_event():
 
 async def test_an_unchanged_end_follows_a_start_that_passes_it():
     """Postponing to another day needs only the new start. A later start on the same evening keeps the end."""
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform), await sign_in()
         await show.buy()
         for start, end in ("2031-10-04T20:00", "2031-10-04T22:00"), ("2031-10-05T20:00", "2031-10-05T22:00"):
             await browser.open(f"{show.console}/settings/time")
@@ -49,8 +49,8 @@ async def test_an_unchanged_end_follows_a_start_that_passes_it():
 
 async def test_all_days_move_with_the_start():
     """The dialog of an event with days asks for no end."""
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house, DAY_TICKETS), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform, DAY_TICKETS), await sign_in()
         await browser.open(f"{show.console}/settings/time")
         await browser.send({"begins": "2031-04-11T11:00"})
         assert [day["ends_at"] for day in (await show.call("GET"))["days"]] == [
@@ -61,8 +61,8 @@ async def test_all_days_move_with_the_start():
 
 async def test_pinned_rules_still_change_the_time():
     """The dialog falls back to a plain change."""
-    async with a_console(rules_version=12) as (house, _, sign_in):
-        show, browser = await a_show(house), await sign_in()
+    async with running_console(rules_version=12) as (platform, _, sign_in):
+        show, browser = await open_event_client(platform), await sign_in()
         await show.buy()
         await browser.open(f"{show.console}/settings/time")
         await browser.send(LATER)
@@ -71,25 +71,25 @@ async def test_pinned_rules_still_change_the_time():
 
 async def test_slots_follow_on_all_dates_of_a_series():
     """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house, VISITS), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform, VISITS), await sign_in()
         body = {"event": show.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
-        series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
         await settle()
         for page, fields, count in ("settings/time", LATER, 6), ("slots/rows/visit/edit", row, 9):
             await browser.open(f"/console/events/{series}/{page}")
             await browser.send(fields)
             await settle()
-            for date in (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"]:
-                starts = await Show(house, date["event"]).slot_starts()
+            for date in (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"]:
+                starts = await EventClient(platform, date["event"]).slot_starts()
                 assert (starts["visit/2"][11:], len(starts), date["by_hand"]) == ("20:30", count, False)
 
 
 @pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
 async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choice, refund_minor):
-    async with a_console() as (house, _, sign_in):
-        show = await a_show(house)
+    async with running_console() as (platform, _, sign_in):
+        show = await open_event_client(platform)
         order = await show.buy(tickets=2)
         await show.scan(order)
         wall_clock.move_to("2031-10-17T10:00")
@@ -104,8 +104,8 @@ async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choi
 
 
 async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
-    async with a_console() as (house, _, sign_in):
-        show = await a_show(house)
+    async with running_console() as (platform, _, sign_in):
+        show = await open_event_client(platform)
         await show.buy()
         wall_clock.move_to("2031-10-19T10:00")
         await settle()
@@ -128,8 +128,8 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
 )
 async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day, first, last, count):
     """The night when clocks go back has an extra shift, and the event is extended to cover the last shift."""
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house, EVENING | times), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform, EVENING | times), await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
         fields |= {"day": day, "time": first[11:], "until": last[11:]}
         preview = await first_response(browser, f"{show.console}/slots/new", **fields, preview="1")
@@ -142,8 +142,8 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
 
 
 async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not():
-    async with a_console() as (house, _, sign_in):
-        show, browser = await a_show(house, VISITS), await sign_in()
+    async with running_console() as (platform, _, sign_in):
+        show, browser = await open_event_client(platform, VISITS), await sign_in()
         await show.order(seats=[{"category": "std", "slot": "visit/2"}])
         for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
             await browser.open(f"{show.console}/slots/rows/visit/edit")
@@ -151,4 +151,4 @@ async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not(
                 {"title": "Visit", "time": time, "until": until, "minutes": "30", "capacity": "4"}
             )
             assert (await show.slot_starts())["visit/2"][11:] == booked
-            assert ("1 person" in browser.asked) == (booked != "19:30")
+            assert ("1 person" in browser.confirmation) == (booked != "19:30")

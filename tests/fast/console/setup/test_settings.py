@@ -3,16 +3,16 @@
 import re
 from datetime import UTC, datetime, timedelta
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import person
+from tests.support.platform import person
 from veltrix.console.setup.event_patches import fields_of
 from veltrix.console.setup.settings_dialogs import PARTS
 from veltrix.encoding.public_facts import rfc3339
 from veltrix.ports.members import Role
 from veltrix.web.form_merging import field_hashes
 
-FULL = {
+FULL_EVENT = {
     "title": {"default": "de", "values": {"de": "Fest", "en": "Party"}},
     "description": "Two lines\n\nof text",
     "starts_at": "2031-06-10T10:00",
@@ -50,50 +50,50 @@ FULL = {
 }
 
 
-async def read(house, event):
-    return (await house.organizer.get(f"/v1/events/{event}")).json()
+async def read_event(platform, event):
+    return (await platform.organizer.get(f"/v1/events/{event}")).json()
 
 
-async def opened_form(house, event):
+async def legacy_form_fields(platform, event):
     """Return the initial fields of the single settings form of release 0.7."""
-    present = await read(house, event)
+    present = await read_event(platform, event)
     fields, version = fields_of(present), str(present["version"])
     return fields | {"version": version, "seen": field_hashes(fields, version)}
 
 
-async def change(member, event, part, typed):
+async def save_dialog(member, event, part, typed):
     """Open a dialog, type into it and save."""
     page = await member.open(f"/console/events/{event}/settings/{part}")
     return await member.send(form_of(page) | typed)
 
 
-def marked(page):
+def invalid_fields(page):
     return re.findall(r'name="([\w.]+)"[^>]*aria-invalid="true"', page)
 
 
 async def test_saving_the_unchanged_page_changes_nothing():
     """Whatever the form does not show stays as it is."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
-        before = await read(house, event)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
+        before = await read_event(platform, event)
         ada = await browser()
         path = f"/console/events/{event}/settings"
         await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
         await ada.send(fields, path)
         assert ada.page.url.query == b"done=saved"
-        after = await read(house, event)
+        after = await read_event(platform, event)
         assert after == before
         for part in PARTS:
             row = "?row=size" if part == "question" else ""
-            assert "Saved." in await change(ada, event, part + row, {}), part
-            assert await read(house, event) == before, part
+            assert "Saved." in await save_dialog(ada, event, part + row, {}), part
+            assert await read_event(platform, event) == before, part
 
 
 async def test_legacy_form_saves_all_its_settings_at_once():
     """The form of release 0.7 has texts, questions, rules and payment. Tickets and codes stay as they are."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
         ada = await browser()
         path = f"/console/events/{event}/settings"
         changed = {
@@ -109,11 +109,11 @@ async def test_legacy_form_saves_all_its_settings_at_once():
             "at_door": "1",
             "days": "5",
         }
-        current = await read(house, event)
+        current = await read_event(platform, event)
         await ada.open(f"{path}/details")
         await ada.send(fields_of(current) | changed | {"version": str(current["version"])}, path)
         assert ada.page.url.query == b"done=saved"
-        saved = await read(house, event)
+        saved = await read_event(platform, event)
         assert saved["title"]["values"] == {"de": "Großes Fest", "en": "Party"}
         assert (saved["categories"], saved["access_codes"]) == (
             current["categories"],
@@ -134,17 +134,17 @@ async def test_legacy_form_saves_all_its_settings_at_once():
 
 
 async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
         ada = await browser()
 
         async def times():
-            payment = (await read(house, event))["payment"]
+            payment = (await read_event(platform, event))["payment"]
             return payment["transfer"]["ends_days"], *payment["online"].values()
 
-        await change(ada, event, "methods", {"online": "1"})
-        await change(ada, event, "transfer", {"ends_days": "5"})
-        text = await change(ada, event, "holds", {"minutes": "17", "waitlist_minutes": "120"})
+        await save_dialog(ada, event, "methods", {"online": "1"})
+        await save_dialog(ada, event, "transfer", {"ends_days": "5"})
+        text = await save_dialog(ada, event, "holds", {"minutes": "17", "waitlist_minutes": "120"})
         assert await times() == (5, 17, 120)
         assert "17 minutes for online payments" in text and "Offered until 5 days before" in text
         assert form_of(await ada.open(f"/console/events/{event}/settings/holds"))["minutes"] == "17"
@@ -153,20 +153,23 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
             ("holds", "minutes", "2"),
             ("holds", "waitlist_minutes", "a day"),
         ):
-            assert marked(await change(ada, event, part, {name: value})) == [name]
-        await change(ada, event, "transfer", {"ends_days": ""})
-        await change(ada, event, "holds", {"minutes": "", "waitlist_minutes": " "})
+            assert invalid_fields(await save_dialog(ada, event, part, {name: value})) == [name]
+        await save_dialog(ada, event, "transfer", {"ends_days": ""})
+        await save_dialog(ada, event, "holds", {"minutes": "", "waitlist_minutes": " "})
         assert await times() == (0, 30, 1440)
 
 
 async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ended():
-    async with a_console() as (house, _, browser):
-        day = datetime.fromtimestamp(house.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
+    async with running_console() as (platform, _, browser):
+        day = datetime.fromtimestamp(platform.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
         times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await browser()
         for days, at_door, ended in ((20, False, True), (5, False, False), (20, True, False)):
-            payment = {"transfer": FULL["payment"]["transfer"] | {"ends_days": days}, "at_door": at_door}
-            event = await house.open_event(payment=payment, **times)
-            text = (await house.public.get(f"/e/{event}")).text
+            payment = {
+                "transfer": FULL_EVENT["payment"]["transfer"] | {"ends_days": days},
+                "at_door": at_door,
+            }
+            event = await platform.open_event(payment=payment, **times)
+            text = (await platform.public.get(f"/e/{event}")).text
             assert ("too late for a bank transfer" in text, "Continue" not in text) == (ended, ended)
             assert ("too late for bank transfers" in await ada.open(f"/console/events/{event}")) == ended
 
@@ -174,8 +177,8 @@ async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ende
 async def test_questions_are_added_moved_and_removed():
     """Removing a question needs a confirmation, because people may have answered it."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(form={"questions": questions}), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(form={"questions": questions}), await browser()
         await ada.open(f"/console/events/{event}/settings/questions")
         for row, action in (
             ("three", "up"),
@@ -185,57 +188,61 @@ async def test_questions_are_added_moved_and_removed():
             ("one", "remove"),
         ):
             await ada.send({"row": row, "action": action})
-        assert ada.asked.startswith("Remove this question?")
+        assert ada.confirmation.startswith("Remove this question?")
         typed = {"q2.label": "Four", "q2.kind": "choice"}
-        assert marked(await change(ada, event, "question", typed)) == ["q2.choices"]
+        assert invalid_fields(await save_dialog(ada, event, "question", typed)) == ["q2.choices"]
         page = await ada.send(form_of(ada.page.text) | {"q2.choices": "A\nB"})
         assert re.findall(r'<b dir="auto">(\w+)</b>', page) == ["Three", "Two", "Four"]
-        await change(ada, event, "question?row=four", {"q2.kind": "text"})
-        assert (await read(house, event))["form"]["questions"][2]["choices"] == {}
+        await save_dialog(ada, event, "question?row=four", {"q2.kind": "text"})
+        assert (await read_event(platform, event))["form"]["questions"][2]["choices"] == {}
 
 
 async def test_settings_page_shows_summaries_instead_of_inputs():
     """Payment settings appear only for paid events. Viewers get no edit links."""
-    async with a_console() as (house, _, browser):
-        paid, ada, viewer = await house.open_event(**FULL), await browser(), await browser(Role.VIEWER)
+    async with running_console() as (platform, _, browser):
+        paid, ada, viewer = (
+            await platform.open_event(**FULL_EVENT),
+            await browser(),
+            await browser(Role.VIEWER),
+        )
         page = await ada.open(f"/console/events/{paid}/settings")
         for sentence in ("Up to 7 people can wait", "Bank transfer within 14 days", "Sent 1 day before"):
             assert sentence in page
         assert not re.search('<(select|textarea|input (?!type="hidden"))', page)
         assert "Change:" not in await viewer.open(f"/console/events/{paid}/settings")
-        free = await house.open_event(slug="free", categories=[{"key": "std"}])
+        free = await platform.open_event(slug="free", categories=[{"key": "std"}])
         assert "Change: Methods" not in await ada.open(f"/console/events/{free}/settings")
         typed = {"reminder.24": "", "reminder.168": "1", "reminder.2": "1"}
-        assert "Sent 7 days before, 2 hours before" in await change(ada, free, "reminders", typed)
-        await change(ada, free, "reminders", dict.fromkeys(typed, ""))
-        assert (await read(house, free))["reminders"] == []
+        assert "Sent 7 days before, 2 hours before" in await save_dialog(ada, free, "reminders", typed)
+        await save_dialog(ada, free, "reminders", dict.fromkeys(typed, ""))
+        assert (await read_event(platform, free))["reminders"] == []
 
 
 async def test_refund_steps_appear_one_by_one():
     """Adding a step previews the text for buyers without saving."""
-    async with a_console() as (house, _, browser):
-        event, ada = await house.open_event(**FULL), await browser()
+    async with running_console() as (platform, _, browser):
+        event, ada = await platform.open_event(**FULL_EVENT), await browser()
         assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
-        page = await change(
+        page = await save_dialog(
             ada, event, "refunds", {"terms": "", "back.0.percent": "100", "back.0.hours": "336", "more": "1"}
         )
         assert "Buyers will read" in page
-        assert (await read(house, event))["refund_steps"] == []
+        assert (await read_event(platform, event))["refund_steps"] == []
         page = await ada.send(form_of(page) | {"back.1.percent": "100"})
         assert (ada.page.status_code, 'class="error"' in page) == (422, True)
         page = await ada.send(form_of(page) | {"back.1.percent": "50"})
         assert "Full refund until 14 days before, 50% refund until the start" in page
         assert form_of(await ada.open(f"/console/events/{event}/settings/refunds"))["terms"] == ""
         for terms, steps in (("full-168", [{"hours": 168, "percent": 100}]), ("undecided", []), ("none", [])):
-            await change(ada, event, "refunds", {"terms": terms})
-            saved = await read(house, event)
+            await save_dialog(ada, event, "refunds", {"terms": terms})
+            saved = await read_event(platform, event)
             assert (saved["refund_steps"], saved["returning"]) == (steps, terms != "none")
             assert form_of(await ada.open(f"/console/events/{event}/settings/refunds"))["terms"] == terms
 
 
 async def test_the_check_in_lists_of_the_days_follow_the_event():
     """Otherwise everybody is turned away after a change of dates."""
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         times = {"begins": "2031-05-01T09:00", "ends": "2031-05-02T17:00", "time_zone": "UTC"}
@@ -243,7 +250,7 @@ async def test_the_check_in_lists_of_the_days_follow_the_event():
         event = ada.page.url.path.rpartition("/")[2]
 
         async def days():
-            lists = (await house.ledger.event(event)).event.spec.all_check_in_lists()
+            lists = (await platform.ledger.event(event)).event.spec.all_check_in_lists()
             return [rfc3339(entry.window.opens_ms)[5:10] for entry in lists]
 
         assert await days() == ["05-01", "05-02"]
@@ -255,70 +262,70 @@ async def test_the_check_in_lists_of_the_days_follow_the_event():
             await ada.open(f"/console/events/{event}/days/{action}")
             await ada.send({"starts_at": f"2031-{day}T09:00", "ends_at": f"2031-{day}T17:00"})
             assert await days() == expected
-        await change(ada, event, "time", {"time_zone": "Europe/Lisbon"})
-        assert (await read(house, event))["time_zone"] == "Europe/Lisbon"
+        await save_dialog(ada, event, "time", {"time_zone": "Europe/Lisbon"})
+        assert (await read_event(platform, event))["time_zone"] == "Europe/Lisbon"
 
 
 async def test_invalid_input_is_marked_and_preserved():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
         ada = await browser()
         path = f"/console/events/{event}/settings"
         for name, value in (("begins", "99:99"), ("waitlist", "few"), ("iban", "DE00")):
             await ada.open(f"{path}/details")
-            current = await read(house, event)
+            current = await read_event(platform, event)
             text = await ada.send(
                 fields_of(current) | {name: value, "version": str(current["version"])}, path
             )
             assert ada.page.status_code == 422, name
-            assert marked(text) == [name]
+            assert invalid_fields(text) == [name]
             assert f'value="{value}"' in text
 
 
 async def test_form_for_outdated_version_is_refused_with_412():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
-        before = await read(house, event)
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
+        before = await read_event(platform, event)
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
         ada = await browser()
         path = f"/console/events/{event}/settings"
         await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
         await ada.send(fields, path)
         assert ada.page.status_code == 412
-        assert (await read(house, event))["venue"]["values"] == {"en": "Elsewhere"}
+        assert (await read_event(platform, event))["venue"]["values"] == {"en": "Elsewhere"}
 
 
 async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL)
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**FULL_EVENT)
         path = f"/console/events/{event}/settings"
         ada, bo = await browser(), await browser()
         await ada.open(f"{path}/details")
         await bo.open(f"{path}/details")
-        opened = await opened_form(house, event)
+        opened = await legacy_form_fields(platform, event)
         await ada.send(opened | {"venue": "Town hall", "title": "Fest"}, path)
         await bo.send(opened | {"description": "Come!"}, path)
         assert bo.page.url.query == b"done=merged"
-        current = await read(house, event)
+        current = await read_event(platform, event)
         assert [
             current[name]["values"][current[name]["default"]] for name in ("venue", "title", "description")
         ] == ["Town hall", "Fest", "Come!"]
         await bo.open(f"{path}/venue")
-        await change(ada, event, "venue", {"venue": "Garden"})
+        await save_dialog(ada, event, "venue", {"venue": "Garden"})
         conflict_page = await bo.send({"venue": "Cellar"})
         assert bo.page.status_code == 412
         assert "Garden" in conflict_page
         assert "Cellar" in conflict_page
-        assert (await read(house, event))["venue"]["values"]["de"] == "Garden"
+        assert (await read_event(platform, event))["venue"]["values"]["de"] == "Garden"
         await bo.send({"venue": "Cellar"})
-        assert (await read(house, event))["venue"]["values"]["de"] == "Cellar"
+        assert (await read_event(platform, event))["venue"]["values"]["de"] == "Cellar"
 
 
 async def test_edit_applies_to_right_question_after_another_is_removed():
     questions = [{"key": key, "label": key} for key in ("one", "two", "three")]
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": questions})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form={"questions": questions})
         path = f"/console/events/{event}/settings"
         ada, bo = await browser(), await browser()
         cy = await browser()
@@ -328,7 +335,7 @@ async def test_edit_applies_to_right_question_after_another_is_removed():
         await ada.send({"row": "one", "action": "remove"})
         await bo.send(editing | {"q1.label": "Second"})
         await cy.send({"q3.label": "Fourth"})
-        saved = (await read(house, event))["form"]["questions"]
+        saved = (await read_event(platform, event))["form"]["questions"]
         labels = [(question["key"], question["label"]["values"]["en"]) for question in saved]
         assert labels == [("two", "Second"), ("three", "three"), ("fourth", "Fourth")]
 
@@ -336,31 +343,33 @@ async def test_edit_applies_to_right_question_after_another_is_removed():
 async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
     diet = {"key": "diet", "label": "Diet", "kind": "choice", "choices": {"a": "Vegitarian", "b": "Vegan"}}
     form = {"questions": [diet]}
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(form=form)
-        order = (await house.register(event, person("Ada", answers={"diet": "a"}))).json()
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(form=form)
+        order = (await platform.register(event, person("Ada", answers={"diet": "a"}))).json()
         ada, own_page = await browser(), f"/r/{order['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
-            await change(ada, event, "question?row=diet", {"q0.choice.a": text})
-            assert list((await read(house, event))["form"]["questions"][0]["choices"]) == choices
+            await save_dialog(ada, event, "question?row=diet", {"q0.choice.a": text})
+            assert list((await read_event(platform, event))["form"]["questions"][0]["choices"]) == choices
             await ada.open(own_page)
             assert "Vegetarian" in ada.page.text
             await ada.send({"name": "Ada King", "q.diet": "a"}, own_page)
-            view = (await house.organizer.get(f"/v1/registrations/{order['registration']['id']}")).json()
+            view = (await platform.organizer.get(f"/v1/registrations/{order['registration']['id']}")).json()
             assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "a"})
         person_page = await ada.open(f"/console/events/{event}/people/{order['registration']['id']}")
         assert "Vegetarian" in person_page
-        refused = await house.register(event, person("Bo", answers={"diet": "a"}))
+        refused = await platform.register(event, person("Bo", answers={"diet": "a"}))
         assert refused.status_code == 422
 
 
 async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**FULL | {"access_codes": [], "windows": [], "form": {"version": 1}})
-        await house.register(event, person(category="std"))
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(
+            **FULL_EVENT | {"access_codes": [], "windows": [], "form": {"version": 1}}
+        )
+        await platform.register(event, person(category="std"))
         ada = await browser()
         path = f"/console/events/{event}/settings"
-        form = await opened_form(house, event)
+        form = await legacy_form_fields(platform, event)
         for fields, question in (
             (form, ""),
             (form | {"description": "New"}, ""),
@@ -373,19 +382,19 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
             (form | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close the sale?"),
         ):
             await ada.open(f"{path}/details")
-            await ada.send(fields | {"version": str((await read(house, event))["version"])}, path)
+            await ada.send(fields | {"version": str((await read_event(platform, event))["version"])}, path)
             assert ada.page.url.query == b"done=saved", fields
-            assert question in ada.asked, fields
-            assert bool(ada.asked) == bool(question), fields
+            assert question in ada.confirmation, fields
+            assert bool(ada.confirmation) == bool(question), fields
 
 
 async def test_event_languages_limit_its_pages_and_messages():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(), await browser()
-        assert 'hreflang="fr"' in (await house.public.get(f"/e/{event}")).text
-        await change(member, event, "languages", {"language.fr": ""})
-        assert (await read(house, event))["languages"] == ["en", "de"]
-        page = await house.public.get(f"/e/{event}", headers={"accept-language": "fr"})
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
+        assert 'hreflang="fr"' in (await platform.public.get(f"/e/{event}")).text
+        await save_dialog(member, event, "languages", {"language.fr": ""})
+        assert (await read_event(platform, event))["languages"] == ["en", "de"]
+        page = await platform.public.get(f"/e/{event}", headers={"accept-language": "fr"})
         assert page.headers["content-language"] == "en"
         assert 'hreflang="de"' in page.text
         assert 'hreflang="fr"' not in page.text

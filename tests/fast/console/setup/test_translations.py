@@ -6,11 +6,11 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import notices_of, person
-from tests.support.series.series import a_series, dates, settled
-from tests.support.site.ticket_form import details, shown
+from tests.support.platform import notices_of, person
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.site.ticket_form import details, fetch_html
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 DINNER = {
@@ -42,40 +42,44 @@ async def translate(member, event, translations, meanwhile=None):
 
 async def test_translations_reach_visitors_and_can_be_removed():
     """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(**DINNER), await browser()
-        assert (await house.register(event, person())).is_success
-        notices = await notices_of(house)
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(**DINNER), await browser()
+        assert (await platform.register(event, person())).is_success
+        notices = await notices_of(platform)
         for is_translated in True, False:
             await translate(member, event, GERMAN if is_translated else dict.fromkeys(GERMAN, ""))
-            pages = await shown(house, f"/e/{event}?lang=de") + await details(house, event, "n.std=1&lang=de")
+            pages = await fetch_html(platform, f"/e/{event}?lang=de") + await details(
+                platform, event, "n.std=1&lang=de"
+            )
             assert {text in pages for text in GERMAN.values()} == {is_translated}
             assert ("Translations" in await member.open(f"/console/events/{event}/settings")) == is_translated
-        assert await notices_of(house) == notices
-        assert not (await house.organizer.get(f"/v1/events/{event}")).json()["full_refund_until"]
+        assert await notices_of(platform) == notices
+        assert not (await platform.organizer.get(f"/v1/events/{event}")).json()["full_refund_until"]
 
 
 async def test_translating_a_series_translates_its_occurrences():
-    async with a_console() as (house, _, browser):
-        first = await house.open_event(**DINNER, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
-        series = await a_series(house, event=first)
+    async with running_console() as (platform, _, browser):
+        first = await platform.open_event(**DINNER, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+        series = await create_weekly_series(platform, event=first)
         await translate(await browser(), series, GERMAN)
-        await settled(house, series)
-        assert "Rathaus" in await shown(house, f"/e/{(await dates(house, series))[-1]['event']}?lang=de")
+        await wait_for_series(platform, series)
+        assert "Rathaus" in await fetch_html(
+            platform, f"/e/{(await dates(platform, series))[-1]['event']}?lang=de"
+        )
 
 
 async def test_concurrently_changed_original_prevents_saving_and_keeps_other_input():
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**DINNER)
-        change = house.organizer.patch(f"/v1/events/{event}", json={"title": "Lunch"})
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**DINNER)
+        change = platform.organizer.patch(f"/v1/events/{event}", json={"title": "Lunch"})
         typed = form_of(await translate(await browser(), event, GERMAN, change)).values()
         assert "Rathaus" in typed
         assert "Abendessen" not in typed
-        assert "Rathaus" not in await shown(house, f"/e/{event}?lang=de")
+        assert "Rathaus" not in await fetch_html(platform, f"/e/{event}?lang=de")
 
 
 @pytest.mark.parametrize("original", GERMAN)
 async def test_overlong_translation_is_marked_at_its_field(original):
-    async with a_console() as (house, _, browser):
-        page = await translate(await browser(), await house.open_event(**DINNER), {original: "x" * 20_001})
+    async with running_console() as (platform, _, browser):
+        page = await translate(await browser(), await platform.open_event(**DINNER), {original: "x" * 20_001})
         assert page.count('aria-invalid="true"') == 1

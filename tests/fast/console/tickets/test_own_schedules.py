@@ -6,10 +6,10 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
-from tests.support.console.door import a_phone
+from tests.support.console.browsing import Browser, running_console
+from tests.support.console.door import sign_in_phone
 from tests.support.console.forms import form_of
-from tests.support.house import person
+from tests.support.platform import person
 from tests.support.printing import pages_of, text_of
 from tests.support.slots import EVENING
 
@@ -22,79 +22,81 @@ FESTIVAL = EVENING | {
 }
 
 
-async def read(house, path):
-    return " ".join((await house.public.get(path, follow_redirects=True)).text.split())
+async def page_text(platform, path):
+    return " ".join((await platform.public.get(path, follow_redirects=True)).text.split())
 
 
-async def order_day_ticket(house, event, fields):
-    page = await house.public.get(f"/e/{event}?step=details&n.second=1")
+async def order_day_ticket(platform, event, fields):
+    page = await platform.public.get(f"/e/{event}?step=details&n.second=1")
     form = form_of(page.text) | {"name": "Bo", "email": "bo@example.org"} | fields
-    return (await house.public.post(f"/e/{event}", data=form, follow_redirects=True)).url.path
+    return (await platform.public.post(f"/e/{event}", data=form, follow_redirects=True)).url.path
 
 
 async def test_a_ticket_for_a_cancelled_day_shows_no_other_day():
     """The ticket stays active, because only check-in lists limit its days."""
     lists = [{"key": key, "title": "Gate", "categories": ["std"]} for key in ("day-1", "day-3")]
     festival = FESTIVAL | {"categories": [{"key": "std"}, {"key": "second"}], "check_in_lists": lists}
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**festival)
-        path = await order_day_ticket(house, event, {})
-        assert (await read(house, path)).count("Sunday 5 October") == 1
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**festival)
+        path = await order_day_ticket(platform, event, {})
+        assert (await page_text(platform, path)).count("Sunday 5 October") == 1
         await ada.send(form_of(await ada.open(f"/console/events/{event}/days/day-2/cancel")))
-        for page in (await read(house, path), await read(house, f"{path}/tickets")):
+        for page in (await page_text(platform, path), await page_text(platform, f"{path}/tickets")):
             assert "Cancelled: Sun 5 Oct" in page
             assert "4 Oct" not in page
-        assert "<h1>Cancelled</h1>" in await read(house, path)
-        assert re.findall(r"STATUS:(\w+)", await read(house, f"{path}/calendar.ics")) == ["CANCELLED"]
-        assert (await house.public.get(f"{path}/tickets.pdf")).status_code == 200
-        assert "Book the course" not in await read(house, f"/e/{event}")
+        assert "<h1>Cancelled</h1>" in await page_text(platform, path)
+        assert re.findall(r"STATUS:(\w+)", await page_text(platform, f"{path}/calendar.ics")) == ["CANCELLED"]
+        assert (await platform.public.get(f"{path}/tickets.pdf")).status_code == 200
+        assert "Book the course" not in await page_text(platform, f"/e/{event}")
 
 
 async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**FESTIVAL)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**FESTIVAL)
         workshop = {"titles": "Knots, Tent", "day": "day-2", "until": "20:00", "capacity": "5"}
         await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
-        field = re.search(r'name="(s0\.t\.[^"]+)"', await read(house, f"/e/{event}?step=details&n.second=1"))
-        path = await order_day_ticket(house, event, {field[1]: "knots/1"})
-        offered = await house.public.post(f"{path}/offer", data={"seat": "1"})
-        page = await read(house, re.search(r"/o/\w+", offered.text)[0])
+        field = re.search(
+            r'name="(s0\.t\.[^"]+)"', await page_text(platform, f"/e/{event}?step=details&n.second=1")
+        )
+        path = await order_day_ticket(platform, event, {field[1]: "knots/1"})
+        offered = await platform.public.post(f"{path}/offer", data={"seat": "1"})
+        page = await page_text(platform, re.search(r"/o/\w+", offered.text)[0])
         assert "Knots (Sun 5 Oct 2031, 19:00 to 20:00, Tent)" in page
         assert "Saturday" not in page
 
 
 async def test_check_in_on_the_wrong_day_names_the_valid_day():
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**FESTIVAL)
-        order = (await house.register(event, person("Bo", category="second"))).json()["registration"]
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**FESTIVAL)
+        order = (await platform.register(event, person("Bo", category="second"))).json()["registration"]
         form = form_of(await ada.open(f"/console/events/{event}/door?show=ticket"))
         page = await ada.send(form | {"ticket": order["seats"][0]["ticket"], "list": "day-1"})
         assert "valid only on: Sun 5 Oct" in " ".join(page.split())
 
 
 async def test_overview_lists_workshops_grouped_by_price():
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**FESTIVAL)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**FESTIVAL)
         for titles, price in ("Knots\nRadar", "20"), ("Sails", "30"):
             workshop = {"titles": titles, "price": price, "day": "day-2", "until": "20:00", "capacity": "5"}
             await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
-        await house.register(event, person("Bo"))
+        await platform.register(event, person("Bo"))
         page = await ada.open(f"/console/events/{event}")
         assert "Knots, Radar" in page and "Sails" in page
         assert "Time slot (" not in page
 
 
 async def test_pdf_and_box_office_print_each_ticket_with_its_own_days():
-    async with a_console() as (house, _, _):
-        await house.adopted()
-        event = await house.open_event(
+    async with running_console() as (platform, _, _):
+        await platform.adopted()
+        event = await platform.open_event(
             **FESTIVAL | {"pools": [{"key": "main", "capacity": 9}]}, payment={"at_door": True}
         )
-        order = await house.register(
+        order = await platform.register(
             event, person() | {"seats": [{"category": "std"}, {"category": "second"}]}
         )
-        (pdf,) = pages_of(await house.public.get(f"/r/{order.json()['link']}/tickets.pdf"))
-        box_office = Browser((await a_phone(house, None, event))[0])
+        (pdf,) = pages_of(await platform.public.get(f"/r/{order.json()['link']}/tickets.pdf"))
+        box_office = Browser((await sign_in_phone(platform, None, event))[0])
         await box_office.open(f"/door/{event}/box-office")
         sale = await box_office.send({"n.std": "1", "n.second": "1", "action": "at_door"})
     printouts = text_of(pdf), sale.partition('id="tickets"')[2]

@@ -1,16 +1,16 @@
 """Tests of a quantity discount, from its setup in the console through checkout to cancellation."""
 
-from tests.support.house import person
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import restorable_shop
+from tests.support.platform import person
 from tests.support.tasks.stage import member
 
 
 @in_simulated_time
 async def test_a_discount_is_set_up_shown_charged_and_removed():
     """An order keeps the terms of its purchase."""
-    async with a_restored_shop() as shop:
-        owner, public = await member(shop), shop.house.public
+    async with restorable_shop() as shop:
+        owner, public = await member(shop), shop.platform.public
         dialog = f"/console/events/{shop.event}/tickets?edit=discounts"
         await owner.open(dialog)
         fields = {"d0.percent": "20 %", "d0.min_tickets": "2", "d0.for.std": "1"}
@@ -20,7 +20,7 @@ async def test_a_discount_is_set_up_shown_charged_and_removed():
         assert "off from the second ticket" in page and 'data-prices="2500 2000"' in page
         summary = (await public.get(f"/e/{shop.event}?n.std=2&step=details")).text
         assert "Quantity discount" in summary and "€45.00" in summary
-        unpaid = (await shop.house.register(shop.event, person("Bea", 2))).json()["link"]
+        unpaid = (await shop.platform.register(shop.event, person("Bea", 2))).json()["link"]
         preview = (await public.get(f"/r/{unpaid}/cancel")).text
         assert "haven’t paid anything yet" in preview and "won’t get a refund" not in preview
         assert (await public.post(f"/v1/registrations/{unpaid}/cancel")).is_success

@@ -11,10 +11,10 @@ from html import unescape
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.house import EVENT, person
-from tests.support.series.series import a_series, dates, settled
+from tests.support.platform import EVENT, person
+from tests.support.series.series import create_weekly_series, dates, wait_for_series
 from veltrix.console.tickets.hall_edits import with_rows
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import parse_hall
@@ -27,8 +27,8 @@ ROWS = {"rows": "A-C", "seats": "6", "aisles": "3"}
 class Theatre:
     """Driver for the seating plan pages of one event in the console."""
 
-    def __init__(self, house, member, event):
-        self.house, self.member, self.id = house, member, event
+    def __init__(self, platform, member, event):
+        self.platform, self.member, self.id = platform, member, event
         self.base = f"/console/events/{event}"
 
     async def submit(self, page, fields, target=""):
@@ -36,7 +36,7 @@ class Theatre:
         response = await self.member.send(form | fields, f"{self.base}/{target or page.partition('?')[0]}")
         return " ".join(unescape(response).split())
 
-    async def area(self, selection, title, area=""):
+    async def set_price_area(self, selection, title, area=""):
         fields = {"selection": selection, "area": area, "title": title, "price": "24"}
         return await self.submit("seating", fields, "seating/area")
 
@@ -44,7 +44,7 @@ class Theatre:
         return await self.submit("seating", {"action": action, "selection": selection})
 
     async def event(self):
-        return (await self.house.organizer.get(f"/v1/events/{self.id}")).json()
+        return (await self.platform.organizer.get(f"/v1/events/{self.id}")).json()
 
     async def on_sale(self):
         """Return the sellable quantity of each ticket type."""
@@ -54,14 +54,14 @@ class Theatre:
 
 
 @asynccontextmanager
-async def a_theatre(*, draft=False):
-    async with a_console() as (house, _, browser):
+async def running_theatre(*, draft=False):
+    async with running_console() as (platform, _, browser):
         event = (
-            (await house.organizer.post("/v1/events", json=EVENT | ONE_TICKET)).json()["id"]
+            (await platform.organizer.post("/v1/events", json=EVENT | ONE_TICKET)).json()["id"]
             if draft
-            else await house.open_event(**ONE_TICKET)
+            else await platform.open_event(**ONE_TICKET)
         )
-        theatre = Theatre(house, await browser(), event)
+        theatre = Theatre(platform, await browser(), event)
         assert "Seating plan · 18" in await theatre.submit("seating/rows", ROWS)
         yield theatre
 
@@ -74,16 +74,16 @@ def test_seat_numbers_follow_the_chosen_numbering_scheme(numbering, expected):
     """Aisles are counted from the left, whatever the numbers are."""
     text = with_rows(None, {"rows": "G-H, J", "seats": "5", "aisles": "3", "numbering": numbering})
     rows = parse_hall(text).sections[0].rows
-    drawn = {row.name: "".join(spot.number if spot else "_" for spot in row.cells) for row in rows}
+    drawn = {row.name: "".join(seat.number if seat else "_" for seat in row.cells) for row in rows}
     assert drawn == dict.fromkeys("GHJ", expected)
 
 
 @pytest.mark.parametrize("draft", [True, False])
 async def test_the_plan_decides_how_many_tickets_are_sold(draft):
     """Ticket types added on the Tickets page follow the plan too, unless they have their own limit."""
-    async with a_theatre(draft=draft) as theatre:
-        await theatre.area("A", "Front")
-        await theatre.area("C: 1-2", "Wheelchair", "wheelchair")
+    async with running_theatre(draft=draft) as theatre:
+        await theatre.set_price_area("A", "Front")
+        await theatre.set_price_area("C: 1-2", "Wheelchair", "wheelchair")
         await theatre.edit("block", "b: 1-2; C: 6")
         await theatre.edit("remove", "B: 6")
         assert await theatre.on_sale() == {"std": 6, "front-2": 6, "wheelchair-2": 1}
@@ -92,26 +92,26 @@ async def test_the_plan_decides_how_many_tickets_are_sold(draft):
         await theatre.submit("tickets?add=t&area=front", {"t4.title": "Child", "t4.seats": "2"})
         await theatre.submit("tickets?add=t", {"t5.title": "Standing", "t5.area": "", "t5.seats": "30"})
         assert (await theatre.event())["hall"] == hall
-        await theatre.area("B", "", "front")
+        await theatre.set_price_area("B", "", "front")
         await theatre.edit("unblock", "B")
         expected = {"std": 3, "front-2": 11, "wheelchair-2": 1, "reduced": 11, "child": 2, "standing": 30}
         assert await theatre.on_sale() == expected
-        await theatre.area("C: 3-6", "", "front")
+        await theatre.set_price_area("C: 3-6", "", "front")
         assert (await theatre.on_sale())["std"] == 0, "a ticket type without seats is sold out"
 
 
 @pytest.mark.parametrize("draft", [True, False])
 async def test_the_last_price_area_takes_over_the_first_ticket_type(draft):
     """No ticket type is left without seats."""
-    async with a_theatre(draft=draft) as theatre:
-        await theatre.area("A", "Front")
-        assert "Rear</a> · €24" in await theatre.area("B-C", "Rear")
+    async with running_theatre(draft=draft) as theatre:
+        await theatre.set_price_area("A", "Front")
+        assert "Rear</a> · €24" in await theatre.set_price_area("B-C", "Rear")
         assert await theatre.on_sale() == {"std": 12, "front-2": 6}
 
 
 async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothing():
-    async with a_theatre() as theatre:
-        await theatre.house.register(
+    async with running_theatre() as theatre:
+        await theatre.platform.register(
             theatre.id, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
         )
         before = await theatre.event()
@@ -123,7 +123,7 @@ async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothin
         for page in (
             await theatre.edit("remove", "B"),
             await theatre.edit("block", "B: 2"),
-            await theatre.area("B", "Front"),
+            await theatre.set_price_area("B", "Front"),
         ):
             assert "row b" in page.lower()
         assert "no seat of this section" in await theatre.edit("block", "Z")
@@ -134,37 +134,39 @@ async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothin
 
 
 async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
-    async with a_theatre() as theatre:
-        house = theatre.house
-        series = await a_series(house)
-        series_theatre = Theatre(house, theatre.member, series)
+    async with running_theatre() as theatre:
+        platform = theatre.platform
+        series = await create_weekly_series(platform)
+        series_theatre = Theatre(platform, theatre.member, series)
         assert theatre.id in await series_theatre.member.open(f"{series_theatre.base}/seating/import")
         await series_theatre.submit(f"seating/text?copy={theatre.id}", {})
-        await settled(house, series)
-        await series_theatre.area("A", "Front")
-        await settled(house, series)
-        on_sale = [await Theatre(house, None, date["event"]).on_sale() for date in await dates(house, series)]
+        await wait_for_series(platform, series)
+        await series_theatre.set_price_area("A", "Front")
+        await wait_for_series(platform, series)
+        on_sale = [
+            await Theatre(platform, None, date["event"]).on_sale() for date in await dates(platform, series)
+        ]
         assert len(on_sale) > 1
         assert all(counts == {"std": 12, "vip": 12, "front-2": 6} for counts in on_sale)
 
 
 async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
-    async with a_theatre() as theatre:
-        house, guest = theatre.house, {"name": "Bo", "email": "bo@example.org"}
+    async with running_theatre() as theatre:
+        platform, guest = theatre.platform, {"name": "Bo", "email": "bo@example.org"}
         assert "Row B, seat 2" in await theatre.submit("add", guest | {"spot": "/B/2"})
         assert 'id="spot-error"' in await theatre.submit("add", guest | {"spot": "/B/2"})
-        listed = await house.organizer.get(f"/v1/events/{theatre.id}/registrations")
+        listed = await platform.organizer.get(f"/v1/events/{theatre.id}/registrations")
         (order,) = (f"people/{item['id']}" for item in listed.json()["items"])
         assert "Row C, seat 5" in await theatre.submit(
             f"{order}?open=spots", {"action": "spots", "spot.1": "/C/5"}
         )
         for page in ("people", f"{order}/data"):
             assert "Row C, seat 5" in await theatre.member.open(f"{theatre.base}/{page}")
-        export = await house.organizer.get(f"/v1/events/{theatre.id}/export?format=csv&by=seat")
+        export = await platform.organizer.get(f"/v1/events/{theatre.id}/export?format=csv&by=seat")
         assert [row["spot"] for row in csv.DictReader(export.text.splitlines())] == ["/C/5"]
         for by in ("seat", "registration"):
-            export = await house.organizer.get(f"/v1/events/{theatre.id}/export?format=readable&by={by}")
+            export = await platform.organizer.get(f"/v1/events/{theatre.id}/export?format=readable&by={by}")
             sheet = CalamineWorkbook.from_filelike(io.BytesIO(export.content)).get_sheet_by_index(0)
             assert "Row C, seat 5" in sheet.to_python()[1]
 
@@ -182,9 +184,9 @@ def test_new_rows_continue_their_section(section, rows, added):
 
 async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_aisle():
     """Errors in the rows form must not cite line numbers of the plan's text format."""
-    async with a_theatre() as theatre:
-        assert "<b>Empore Süd</b>" in await theatre.area("C", "Empore Süd")
-        await theatre.area("A: 1-2 5-6; B: 2-3", "Wheelchair", "wheelchair")
+    async with running_theatre() as theatre:
+        assert "<b>Empore Süd</b>" in await theatre.set_price_area("C", "Empore Süd")
+        await theatre.set_price_area("A: 1-2 5-6; B: 2-3", "Wheelchair", "wheelchair")
         assert "A: 1w 2c 3 _ 4 5c 6w\nB: 1 2c 3w" in (await theatre.event())["hall"]
         for rows in ("C", "?"):
             page = await theatre.submit("seating/rows", ROWS | {"rows": rows})
@@ -193,12 +195,12 @@ async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_a
 
 
 async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
-    async with a_theatre() as theatre:
+    async with running_theatre() as theatre:
         await theatre.submit("seating/rows", ROWS | {"section": "Gallery"})
-        house, guest = theatre.house, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
-        order = f"people/{(await house.register(theatre.id, guest)).json()['registration']['id']}"
+        platform, guest = theatre.platform, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
+        order = f"people/{(await platform.register(theatre.id, guest)).json()['registration']['id']}"
         for text, count in (("b/", 1), ("B/2", 1), ("B/3", 0), ("2/", 0), ("Gallery/B/", 0)):
-            response = await house.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")
+            response = await platform.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")
             assert len(response.json()["items"]) == count, text
         dialog = f"{order}?open=spots"
         page = await theatre.submit(dialog, {"redraw": "spots", "hall_part": "Gallery A\N{EN DASH}C"})
@@ -209,18 +211,18 @@ async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
 
 async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_removed(monkeypatch):
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
-    async with a_theatre() as theatre:
-        await theatre.area("A: 1-2", "Wheelchair", "wheelchair")
-        await theatre.house.register(theatre.id, person("Bo") | {"seats": [{"category": "wheelchair-2"}]})
+    async with running_theatre() as theatre:
+        await theatre.set_price_area("A: 1-2", "Wheelchair", "wheelchair")
+        await theatre.platform.register(theatre.id, person("Bo") | {"seats": [{"category": "wheelchair-2"}]})
         page = await theatre.edit("remove", "A: 2")
         assert ("which is booked" in page, page.count("is-sold")) == (True, 2)
 
 
 async def test_buyers_see_the_rows_of_each_ticket_type():
     """The organizer has to choose the price area of a new ticket type."""
-    async with a_theatre() as theatre:
-        await theatre.area("A-B", "Front")
+    async with running_theatre() as theatre:
+        await theatre.set_price_area("A-B", "Front")
         assert "t2.area" not in form_of(await theatre.member.open(f"{theatre.base}/tickets?add=t"))
-        page = (await theatre.house.public.get(f"/e/{theatre.id}")).text
+        page = (await theatre.platform.public.get(f"/e/{theatre.id}")).text
         assert "Rows A\N{EN DASH}B" in page
         assert "Row C" in page

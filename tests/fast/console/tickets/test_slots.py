@@ -8,67 +8,67 @@ from html import unescape
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.payments.shop import eventually
-from tests.support.series.series import a_series, settled
+from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.slots import EVENING, EXAM, MUSEUM, visit
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 TALKS = {"kind": "only", "titles": "Maths, Room 12\nArt", "minutes": "10", "capacity": "1", "once": "1"}
 
 
-def words(page):
+def normalize_text(page):
     return " ".join(unescape(page).split())
 
 
 async def submit(member, path, fields):
-    return words(await member.send(form_of(await member.open(path)) | fields))
+    return normalize_text(await member.send(form_of(await member.open(path)) | fields))
 
 
-async def order(house, event, query, name, fields):
-    page = await house.public.get(f"/e/{event}?step=details&{query}")
+async def place_order(platform, event, query, name, fields):
+    page = await platform.public.get(f"/e/{event}?step=details&{query}")
     form = form_of(page.text) | {"name": name, "email": f"{name}@example.org"} | fields
-    return await house.public.post(f"/e/{event}", data=form, follow_redirects=True)
+    return await platform.public.post(f"/e/{event}", data=form, follow_redirects=True)
 
 
-async def swap(house, order_response, query, fields):
+async def swap_slot(platform, order_response, query, fields):
     path = f"{order_response.url.path}/slots"
-    form = form_of((await house.public.get(f"{path}?{query}")).text) | fields
-    return await house.public.post(path, data=form, follow_redirects=True)
+    form = form_of((await platform.public.get(f"{path}?{query}")).text) | fields
+    return await platform.public.post(path, data=form, follow_redirects=True)
 
 
 async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
     """The scenario is a parents' evening with two teachers, whose slots must not overlap in an order."""
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**EVENING)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**EVENING)
         base = f"/console/events/{event}/slots"
         page = await submit(ada, f"{base}/new", TALKS)
         assert "Room 12" in page and "0 of 18" in page
-        order_response = await order(
-            house, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"}
+        order_response = await place_order(
+            platform, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"}
         )
-        assert "19:00 to 19:10 · Room 12" in words(order_response.text)
+        assert "19:00 to 19:10 · Room 12" in normalize_text(order_response.text)
         for fields, expected in (
             ({}, "Please choose a time"),
             ({"s0.t.maths": "maths/1"}, "has no place left"),
             ({"s0.t.maths": "maths/3", "s0.t.art": "art/3"}, "cannot be booked together with Art"),
         ):
-            assert expected in (await order(house, event, "n.std=1", "Cy", fields)).text
-        assert "19:20 to 19:30 · Room 12" in words(
-            (await swap(house, order_response, "seat=2", {"slot": "maths/3"})).text
+            assert expected in (await place_order(platform, event, "n.std=1", "Cy", fields)).text
+        assert "19:20 to 19:30 · Room 12" in normalize_text(
+            (await swap_slot(platform, order_response, "seat=2", {"slot": "maths/3"})).text
         )
         moved = await submit(ada, f"{base}/rows/art/edit", {"time": "19:10", "until": "22:10"})
         assert ">Bo<" in moved
         assert "Overlaps with Maths" in moved
-        assert "Overlaps with Maths" in (await house.public.get(order_response.url.path)).text
+        assert "Overlaps with Maths" in (await platform.public.get(order_response.url.path)).text
         assert "1 booking is cancelled" in await ada.open(f"{base}/rows/art/cancel")
         assert "Cancelled" in await ada.send({})
 
         async def order_shows_the_cancellation():
             return (
                 "19:20 to 19:30 · cancelled"
-                in words((await house.public.get(order_response.url.path)).text).lower()
+                in normalize_text((await platform.public.get(order_response.url.path)).text).lower()
             )
 
         await eventually(order_shows_the_cancellation)
@@ -76,17 +76,17 @@ async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
 
 async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
     """If only some of a host's slots are cancelled, the host's list has only the remaining bookings."""
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**EVENING)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**EVENING)
         base = f"/console/events/{event}"
         await submit(ada, f"{base}/slots/new", TALKS)
         for name, row, number in ("Bo", "art", 1), ("Cy", "maths", 1), ("Di", "maths", 2):
-            await order(house, event, "n.std=1", name, {f"s0.t.{row}": f"{row}/{number}"})
+            await place_order(platform, event, "n.std=1", name, {f"s0.t.{row}": f"{row}/{number}"})
         for path in "art/cancel", "maths/cancel?slot=maths/1":
             await submit(ada, f"{base}/slots/rows/{path}", {})
 
         async def names(slot):
-            orders = (await house.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
+            orders = (await platform.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
             return [order["contact"]["name"] for order in orders["items"]]
 
         async def bookings_are_cancelled():
@@ -102,10 +102,10 @@ async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
 )
 async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading):
     """The ticket's tour does not count at the entrance."""
-    async with a_console() as (house, _, browser):
-        event = await house.open_event(**MUSEUM)
-        order_response = (await house.register(event, visit("Bo", "entry/2", "tour/3"))).json()
-        page = await house.public.get(f"/r/{order_response['link']}")
+    async with running_console() as (platform, _, browser):
+        event = await platform.open_event(**MUSEUM)
+        order_response = (await platform.register(event, visit("Bo", "entry/2", "tour/3"))).json()
+        page = await platform.public.get(f"/r/{order_response['link']}")
         code = re.findall(r"\bT1[A-Z0-9]{23}\b", page.text)[0]
         wall_clock.freeze(f"2031-10-04T{time}")
         ada, path = await browser(), f"/console/events/{event}/door"
@@ -115,44 +115,46 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
 
 
 async def test_added_ticket_type_also_requires_an_appointment():
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**EXAM)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**EXAM)
         await submit(ada, f"/console/events/{event}/tickets?add=t", {"t1.title": "Reduced", "t1.price": "60"})
-        assert "Please choose a time" in (await order(house, event, "n.reduced=1", "Bo", {})).text
+        assert "Please choose a time" in (await place_order(platform, event, "n.reduced=1", "Bo", {})).text
 
 
 async def test_entry_time_without_enough_places_is_refused_at_checkout_and_on_swap():
-    async with a_console() as (house, _, _):
-        event = await house.open_event(**MUSEUM)
-        await house.register(event, visit("Ada", "entry/1", tickets=2))
+    async with running_console() as (platform, _, _):
+        event = await platform.open_event(**MUSEUM)
+        await platform.register(event, visit("Ada", "entry/1", tickets=2))
         assert (
             "not enough places"
-            in (await house.public.get(f"/e/{event}?step=details&n.std=2&slot=entry/1")).text
+            in (await platform.public.get(f"/e/{event}?step=details&n.std=2&slot=entry/1")).text
         )
-        order_response = await order(house, event, "n.std=2&slot=entry/2", "Bo", {})
-        assert (await swap(house, order_response, "seat=3", {"slot": "entry/1"})).status_code == 409
-        await swap(house, order_response, "seat=3", {"slot": "entry/3"})
-        slots = (await house.public.get(f"/v1/events/{event}/slots")).json()["items"]
+        order_response = await place_order(platform, event, "n.std=2&slot=entry/2", "Bo", {})
+        assert (await swap_slot(platform, order_response, "seat=3", {"slot": "entry/1"})).status_code == 409
+        await swap_slot(platform, order_response, "seat=3", {"slot": "entry/3"})
+        slots = (await platform.public.get(f"/v1/events/{event}/slots")).json()["items"]
         assert [slot["taken"] for slot in slots[:3]] == [2, 0, 2]
 
 
 async def test_add_ons_of_one_group_are_alternatives_and_can_be_swapped():
-    async with a_console() as (house, _, _):
+    async with running_console() as (platform, _, _):
         extras = [{"key": key, "addon_to": [], "group": "noon"} for key in ("knots", "radar")]
-        event = await house.open_event(**EVENING | {"categories": [{"key": "std"}, *extras]})
+        event = await platform.open_event(**EVENING | {"categories": [{"key": "std"}, *extras]})
         assert (
             "are alternatives"
-            in (await house.public.get(f"/e/{event}?step=details&n.std=1&n.knots=1&n.radar=1")).text
+            in (await platform.public.get(f"/e/{event}?step=details&n.std=1&n.knots=1&n.radar=1")).text
         )
-        order_response = await order(house, event, "n.std=1&n.knots=1", "Bo", {})
-        assert "std · radar" in (await swap(house, order_response, "seat=2", {"category": "radar"})).text
+        order_response = await place_order(platform, event, "n.std=1&n.knots=1", "Bo", {})
+        assert (
+            "std · radar" in (await swap_slot(platform, order_response, "seat=2", {"category": "radar"})).text
+        )
 
 
 async def test_day_tickets_share_the_seats_of_each_day():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         days = [{"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T22:00"} for day in (4, 5)]
         body = EVENING | {"slug": "fest", "title": "Fest", "ends_at": "2031-10-05T22:00", "days": days}
-        ada, event = await browser(), (await house.organizer.post("/v1/events", json=body)).json()["id"]
+        ada, event = await browser(), (await platform.organizer.post("/v1/events", json=body)).json()["id"]
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?add=t")
         await ada.send({"do": "days"})
@@ -160,7 +162,7 @@ async def test_day_tickets_share_the_seats_of_each_day():
         assert "t1.day.day-2" in await ada.open(f"{path}?edit=t-sunday")
         await submit(ada, f"{path}?edit=t-sunday", {"t1.title": "Sunday only"})
         await submit(ada, f"{path}?edit=seats", {"seats_day": "80"})
-        saved = (await house.organizer.get(f"/v1/events/{event}")).json()
+        saved = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert [(ticket.get("days"), ticket["pools"]) for ticket in saved["categories"]] == [
             (None, ["main", "day-1", "day-2"]),
             (["day-2"], ["main", "sunday", "day-2"]),
@@ -170,38 +172,42 @@ async def test_day_tickets_share_the_seats_of_each_day():
 
 async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
     """Rebooking and multi-date booking ask for a time, and sales continue after the day has begun."""
-    async with a_console() as (house, _, browser):
-        first = await house.open_event(**EVENING)
+    async with running_console() as (platform, _, browser):
+        first = await platform.open_event(**EVENING)
         ada, series = (
             await browser(),
-            await a_series(house, event=first, rule="FREQ=DAILY;COUNT=3", changeable_until=1),
+            await create_weekly_series(platform, event=first, rule="FREQ=DAILY;COUNT=3", changeable_until=1),
         )
         entry = {"kind": "entry", "titles": "Entry", "minutes": "20", "capacity": "30"}
         await submit(ada, f"/console/events/{series}/slots/new", entry)
-        await settled(house, series)
-        assert "21:40 to 22:00" in words(await ada.open(f"/console/events/{series}/slots/rows/entry"))
-        last = (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"][-1]
+        await wait_for_series(platform, series)
+        assert "21:40 to 22:00" in normalize_text(
+            await ada.open(f"/console/events/{series}/slots/rows/entry")
+        )
+        last = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"][-1]
         assert last["capacity"] == 270
-        path = f"{(await order(house, first, 'n.std=2&slot=entry/2', 'Bo', {})).url.path}/date"
-        fields = form_of((await house.public.get(path)).text)
+        path = f"{(await place_order(platform, first, 'n.std=2&slot=entry/2', 'Bo', {})).url.path}/date"
+        fields = form_of((await platform.public.get(path)).text)
         assert fields["slot"] == "entry/2"
-        await house.public.post(path, data=fields | {"date": last["event"], "slot": "entry/3"})
+        await platform.public.post(path, data=fields | {"date": last["event"], "slot": "entry/3"})
         path = f"/e/acme/{series}/dates"
-        page = (await house.public.get(f"{path}?all=1&n.std=1")).text
+        page = (await platform.public.get(f"{path}?all=1&n.std=1")).text
         assert 'value="entry/4"' in page
-        page = (await house.public.get(f"{path}?all=1&n.std=1&slot=entry/4")).text
-        await house.public.post(path, data=form_of(page) | {"name": "Cy", "email": "cy@example.org"})
-        slots = (await house.public.get(f"/v1/events/{last['event']}/slots")).json()["items"]
+        page = (await platform.public.get(f"{path}?all=1&n.std=1&slot=entry/4")).text
+        await platform.public.post(path, data=form_of(page) | {"name": "Cy", "email": "cy@example.org"})
+        slots = (await platform.public.get(f"/v1/events/{last['event']}/slots")).json()["items"]
         assert [slot["taken"] for slot in slots[:4]] == [0, 0, 2, 1]
         wall_clock.freeze("2031-10-04T20:10")
-        assert first in (await house.public.get(f"/e/acme/{series}", follow_redirects=True)).text
-        assert re.findall(r'value="entry/(\d)', (await house.public.get(f"/e/{first}")).text) == list("56789")
+        assert first in (await platform.public.get(f"/e/acme/{series}", follow_redirects=True)).text
+        assert re.findall(r'value="entry/(\d)', (await platform.public.get(f"/e/{first}")).text) == list(
+            "56789"
+        )
 
 
 async def test_an_organizer_books_and_moves_slots_for_a_caller():
     """Other changes of the tickets and the programme keep the slots."""
-    async with a_console() as (house, _, browser):
-        ada, event = await browser(), await house.open_event(**MUSEUM)
+    async with running_console() as (platform, _, browser):
+        ada, event = await browser(), await platform.open_event(**MUSEUM)
         base = f"/console/events/{event}"
         await submit(ada, f"{base}/tickets?add=t", {"t1.title": "Child"})
         await submit(ada, f"{base}/settings/item", {"r3.time": "19:05", "r3.title": "Welcome"})

@@ -27,7 +27,7 @@ from veltrix.domain.statement import statement_of
 TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")
 
 
-class Walk:
+class RandomWalk:
     """Random payments, changes and refunds at two occurrences. `cash` is the organizer's net income."""
 
     def __init__(self, seed, rules):
@@ -53,10 +53,10 @@ class Walk:
         command = command if self.is_current else for_old_rules(command)
         holder = registration.holder if actor is Actor.REGISTRANT else None
         judgement = self.partition.ask(command, registration.event, actor=actor, holder=holder)
-        self.learn(judgement)
+        self.record_facts(judgement)
         return judgement.decision.refusal is None
 
-    def learn(self, judgement):
+    def record_facts(self, judgement):
         for fact in judgement.facts:
             if fact.registration is not None and fact.registration.seats:
                 self.journal.add(self.partition.event(fact.event), fact)
@@ -74,7 +74,9 @@ class Walk:
         if len(self.ids) < 2 or self.random.random() < 0.06:
             tickets = self.random.choices(TICKETS, k=self.random.randint(1, 3))
             method = self.random.choice(list(PaymentMethod))
-            self.learn(self.partition.register(self.random.choice(self.events), *tickets, payment=method))
+            self.record_facts(
+                self.partition.register(self.random.choice(self.events), *tickets, payment=method)
+            )
             return
         registration = self.partition.registration(self.random.choice(self.ids[-4:]))
         actions = [self.pay, self.pay, self.change, self.change, self.change, self.refund, self.send_refund]
@@ -171,7 +173,7 @@ class Walk:
         chosen = tuple(ask.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
         register = ask.Register(old.person, old.box, categories, 1, addons=chosen, order=order_of(old))
         judgement = self.partition.ask(register, target)
-        self.learn(judgement)
+        self.record_facts(judgement)
         if judgement.decision.refusal is not None:
             return
         new = self.partition.registration(judgement.decision.subject)
@@ -179,7 +181,7 @@ class Walk:
         if not self.send(old, ask.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
             return
         account = self.partition.registration(old.id).account
-        seats = tuple(seat.number for seat in new.seats)
+        seats = tuple(ticket.number for ticket in new.seats)
         join = ask.JoinOccurrence(
             new.id, new.person, seats, account.rebooked, True, test_payments=account.test_payments or UNSET
         )
@@ -198,9 +200,9 @@ class Walk:
         assert not any(self.journal.transit.values()), "nothing stays in transit"
 
 
-def walk(seed, pinned_steps, steps=150):
+def run_walk(seed, pinned_steps, steps=150):
     """Run a random walk whose first `pinned_steps` steps use rules version 10."""
-    state = Walk(seed, 10)
+    state = RandomWalk(seed, 10)
     for number in range(steps):
         if number == pinned_steps:
             state.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
@@ -212,13 +214,13 @@ def walk(seed, pinned_steps, steps=150):
 @pytest.mark.parametrize("pinned_steps", [0, 75])
 def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
     """The rows of each registration add up to its account, and all accounts to what was paid and refunded."""
-    walk(seed * 100 + pinned_steps, pinned_steps)
+    run_walk(seed * 100 + pinned_steps, pinned_steps)
 
 
 @pytest.mark.parametrize("seed", range(6))
 def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
     """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
-    state, marked = Walk(seed, NEWEST_RULES), set()
+    state, marked = RandomWalk(seed, NEWEST_RULES), set()
     for _ in range(150):
         state.step()
         accounts = state.journal.accounts

@@ -51,7 +51,7 @@ STEPS = st.one_of(
 )
 
 
-def play(tickets, steps, job_after):
+def run_steps(tickets, steps, job_after):
     """Run the steps on a new order and return its prices and sums.
 
     The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
@@ -86,7 +86,7 @@ def play(tickets, steps, job_after):
     prices, sums = [], []
     for registration in partition.state.events[event].registrations.values():
         check_account(partition.event(event), registration)
-        prices += [(seat.category, seat.price_minor) for seat in registration.active_seats()]
+        prices += [(ticket.category, ticket.price_minor) for ticket in registration.active_seats()]
         money = statement(partition, registration)
         sums.append((money.total_minor, money.due_minor, money.owed_minor, money.undecided_minor))
     return prices, sums
@@ -105,7 +105,7 @@ DAY_4, TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
 @example(["full", "full"], [DAY_4, ("cancel", 0, Actor.ORGANIZER)], set())
 def test_timing_of_the_refund_job_changes_no_amount(tickets, steps, job_after):
     steps = [DAY_4, *steps] if DAY_4 not in steps else steps
-    assert play(tickets, steps, job_after) == play(tickets, steps, range(len(steps)))
+    assert run_steps(tickets, steps, job_after) == run_steps(tickets, steps, range(len(steps)))
 
 
 def test_command_before_the_job_applies_pending_day_refunds_first():
@@ -128,8 +128,8 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
 
 def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
     for old in PRICES:
-        assert play([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
-        assert play([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]
+        assert run_steps([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
+        assert run_steps([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]
 
 
 @given(first=TICKETS, second=TICKETS, adds=st.booleans())

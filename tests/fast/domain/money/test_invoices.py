@@ -16,9 +16,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.conference import TRANSFER, by_contact
 from tests.support.domain.partition import Partition, category, event_spec, sealed, text, under_rules
+from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -52,11 +52,11 @@ from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)
-WISH = InvoiceWish("HC27-", "en", BOX)
+INVOICE_REQUEST = InvoiceWish("HC27-", "en", BOX)
 FOOD = TaxPart(text("food"), 3_000, 700)
 
 amounts = st.integers(0, 10**9)
-lines_of_any_invoice = st.lists(
+invoice_line_lists = st.lists(
     st.builds(
         InvoiceLine,
         title=st.just("Ticket"),
@@ -87,19 +87,19 @@ def event(partition: Partition) -> str:
     )
 
 
-def invoiced(partition: Partition, registration: Registration, **envelope: Any) -> Judgement:
+def issue_invoice(partition: Partition, registration: Registration, **envelope: Any) -> Judgement:
     return partition.ask(
         ask.IssueInvoice(registration.id, "HC27-", "en", BOX), registration.event, **envelope
     )
 
 
-def paid(partition: Partition, registration: Registration, amount_minor: int) -> None:
+def record_payment(partition: Partition, registration: Registration, amount_minor: int) -> None:
     """Record a bank transfer, or a refund if the amount is negative."""
     body = ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
     assert partition.ask(body, registration.event).decision.refusal is None
 
 
-def present_invoice(registration: Registration) -> Invoice | None:
+def current_invoice(registration: Registration) -> Invoice | None:
     return open_invoice(registration, order_of(registration))
 
 
@@ -111,7 +111,7 @@ def documents(partition: Partition, registration: Registration) -> list[tuple[st
     ]
 
 
-@given(lines_of_any_invoice)
+@given(invoice_line_lists)
 def test_net_and_tax_add_up_to_the_gross_price(lines: list[InvoiceLine]):
     """No line's net amount may be more than a cent off its exact value."""
     sums = rate_sums(lines)
@@ -150,7 +150,7 @@ def test_invoice_groups_equal_tickets_splits_tax_parts_and_is_due_with_the_hold(
     partition: Partition, event: str
 ):
     registration = partition.registration(partition.registered(event, "std", "std", addons=((0, "dinner"),)))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     [invoice] = partition.registration(registration.id).invoices or ()
     assert [(line.title, len(line.seats), line.price_minor, line.tax_bp) for line in invoice.lines] == [
         ("Std", 2, 14_900, 1_900),
@@ -167,11 +167,11 @@ def test_invoice_groups_equal_tickets_splits_tax_parts_and_is_due_with_the_hold(
 def test_partial_refund_replaces_the_invoice(partition: Partition, event: str):
     """A cancelled ticket stays invoiced until it is refunded, and then only with the retained amount."""
     registration = partition.registration(partition.registered(event, "std", "std"))
-    paid(partition, registration, 29_800)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 29_800)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
     assert documents(partition, registration) == [("HC27-0001", 29_800)]
-    paid(partition, registration, -10_000)
+    record_payment(partition, registration, -10_000)
     assert documents(partition, registration)[1:] == [("HC27-0002", -29_800), ("HC27-0003", 19_800)]
     _, cancellation, invoice = partition.registration(registration.id).invoices or ()
     assert (cancellation.about, invoice.about) == ("HC27-0001", "HC27-0001")
@@ -181,15 +181,15 @@ def test_partial_refund_replaces_the_invoice(partition: Partition, event: str):
 @pytest.mark.parametrize(("decides", "undecided"), [(False, True), (True, UNSET)])
 def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, event, decides, undecided):
     registration = partition.registration(partition.registered(event, "std", "std"))
-    paid(partition, registration, 29_800)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 29_800)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
-    paid(partition, registration, -10_000)
+    record_payment(partition, registration, -10_000)
     if decides:
         assert partition.ask(ask.ReturnMoney(registration.id, keep=True), event).decision.refusal is None
         assert len(documents(partition, registration)) == 3, "“not refunded” is still true"
-        invoiced(partition, registration)
-    lines = present_invoice(partition.registration(registration.id)).lines
+        issue_invoice(partition, registration)
+    lines = current_invoice(partition.registration(registration.id)).lines
     assert [line.undecided for line in lines] == [undecided, UNSET]
     assert title_of(lines[0], None, "en").endswith("amount kept)" if decides else "not refunded so far)")
 
@@ -203,11 +203,11 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
     gala = category("std", price_minor=25_000, worth_minor=8_000)
     event = partition.create(event_spec(categories=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
     registration = partition.registration(partition.registered(event, "std", "std"))
-    paid(partition, registration, 50_000)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 50_000)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
-    paid(partition, registration, -12_500)
-    lines = present_invoice(partition.registration(registration.id)).lines
+    record_payment(partition, registration, -12_500)
+    lines = current_invoice(partition.registration(registration.id)).lines
     assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
 
 
@@ -217,13 +217,13 @@ def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     partition = under_rules(version)
     spec = event_spec(categories=(category("std", price_minor=14_900),), payment=PaymentTerms(at_door=True))
     event = partition.create(spec)
-    partition.of(event).next_seat = 1_000
+    partition.state_of(event).next_seat = 1_000
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
-    paid(partition, registration, 100)
+    issue_invoice(partition, registration)
+    record_payment(partition, registration, 100)
     assert documents(partition, registration)[-1][1] == last_minor
     partition.ask(ask.AdoptRules(NEWEST_RULES), "")
-    paid(partition, registration, 100)
+    record_payment(partition, registration, 100)
     assert documents(partition, registration)[-1][1] == 14_900
 
 
@@ -231,9 +231,9 @@ def test_automatic_correction_after_a_transfer_is_not_sent_to_the_new_holder(
     partition: Partition, event: str
 ):
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.ask(ask.Transfer(registration.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
-    (fact,) = invoiced(partition, registration, actor=Actor.SYSTEM).facts
+    (fact,) = issue_invoice(partition, registration, actor=Actor.SYSTEM).facts
     assert (fact.registration.holder, fact.registration.invoices[-1].holder) == (2, 1)
     assert addressees(fact) == []
 
@@ -247,7 +247,7 @@ def test_price_reduction_sends_a_mail_only_if_there_is_an_invoice(partition: Par
             event,
         )
         if count:
-            invoiced(partition, registration)
+            issue_invoice(partition, registration)
         lowered = partition.ask(ask.ReturnMoney(registration.id, percent=10), event)
         notice_kinds = [addressee.kind for fact in lowered.facts for addressee in addressees(fact)]
         assert notice_kinds == [NoticeKind.INVOICE] * count
@@ -259,10 +259,10 @@ def test_reversing_a_mistaken_payment_replaces_only_an_invoice_marked_paid(
 ):
     registration = partition.registration(partition.registered(event, "std"))
     if not paid_first:
-        invoiced(partition, registration)
-    paid(partition, registration, 14_900)
+        issue_invoice(partition, registration)
+    record_payment(partition, registration, 14_900)
     if paid_first:
-        invoiced(partition, registration)
+        issue_invoice(partition, registration)
     before = partition.registration(registration.id).invoices
     partition.ask(ask.RecordPayment(registration.id, registration.person, -14_900, mistaken=True), event)
     after = partition.registration(registration.id).invoices
@@ -278,18 +278,18 @@ def test_invoice_without_a_hold_is_due_by_the_event_start_unless_that_has_passed
     registration = partition.registration(partition.registered(event, "std"))
     partition.ask(ask.ConfirmHold(registration.id), event)
     partition.now_ms = partition.event(event).spec.starts_ms() + hours * 3_600_000
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     (invoice,) = partition.registration(registration.id).invoices
     assert (date.fromisoformat(invoice.due) - date.fromisoformat(invoice.date)).days == days
 
 
 def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.later(15 * 86_400)
     partition.ask(ask.ExpireHold(registration.id, 1), event, actor=Actor.SYSTEM)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
-    paid(partition, registration, 14_900)
+    record_payment(partition, registration, 14_900)
     assert partition.registration(registration.id).status is RegistrationStatus.CONFIRMED
     assert documents(partition, registration)[2:] == [("HC27-0003", 14_900)]
 
@@ -301,11 +301,11 @@ def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(part
     )
     event = partition.create(spec)
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.later(15 * 86_400)
     partition.ask(ask.ExpireHold(registration.id, 1), event, actor=Actor.SYSTEM)
     other = partition.registered(event, "std")
-    paid(partition, registration, 14_900)
+    record_payment(partition, registration, 14_900)
     late = partition.registration(registration.id)
     assert (late.status, statement_of(partition.event(event), late).undecided_minor) == (
         RegistrationStatus.EXPIRED,
@@ -314,27 +314,27 @@ def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(part
     partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
     assert documents(partition, registration)[2:] == [("HC27-0003", 14_900)]
     partition.ask(ask.ReleaseHold(other), event)
-    paid(partition, registration, 100)
+    record_payment(partition, registration, 100)
     reinstated = partition.registration(registration.id)
     assert (reinstated.status, reinstated.total_minor()) == (RegistrationStatus.CONFIRMED, 14_900)
-    assert present_invoice(reinstated) is not None
+    assert current_invoice(reinstated) is not None
 
 
 def test_second_request_replaces_the_invoice_but_a_duplicate_command_does_not(
     partition: Partition, event: str
 ):
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration, key="first")
-    assert invoiced(partition, registration, key="first").decision.outcome is Outcome.DUPLICATE
-    invoiced(partition, registration)
+    issue_invoice(partition, registration, key="first")
+    assert issue_invoice(partition, registration, key="first").decision.outcome is Outcome.DUPLICATE
+    issue_invoice(partition, registration)
     assert [total for _, total in documents(partition, registration)] == [14_900, -14_900, 14_900]
 
 
 def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: str):
     """The rules do not correct an invoice that also covers another registration's tickets."""
     registration = partition.registration(partition.registered(event, "std", "std", addons=((1, "dinner"),)))
-    paid(partition, registration, 34_300)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 34_300)
+    issue_invoice(partition, registration)
     ticket = registration.seats[1].number
     by_contact(partition, registration, ask.Transfer(registration.id, "colleague", BOX, ticket))
     partition.ask(ask.Move(registration.id, registration.seats[0].number, "vip"), event)
@@ -345,8 +345,8 @@ def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: 
 def test_each_order_of_a_registration_has_its_own_documents(partition: Partition, event: str):
     """The new holder is invoiced what they add. Each credit note has the recipient of its own invoice."""
     registration = partition.registration(partition.registered(event, "std"))
-    paid(partition, registration, 14_900)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 14_900)
+    issue_invoice(partition, registration)
     buyer, other_box = order_of(registration), sealed("cmd_" + "9" * 32)
     partition.ask(ask.Transfer(registration.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
     holder = order_of(partition.registration(registration.id))
@@ -371,12 +371,12 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     assert [entry.number for entry in after.invoices] == [1, 2, 3, 4]
 
 
-def passed_on(partition: Partition, event: str) -> tuple[Registration, Registration]:
+def transfer_under_rules_10(partition: Partition, event: str) -> tuple[Registration, Registration]:
     """Transfer one of two paid and invoiced tickets, and return both registrations."""
     partition.state.rules_version = 10
     registration = partition.registration(partition.registered(event, "std", "vip"))
-    paid(partition, registration, 44_900)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 44_900)
+    issue_invoice(partition, registration)
     ticket = registration.seats[1].number
     by_contact(partition, registration, ask.Transfer(registration.id, "colleague", BOX, ticket))
     partition.ask(ask.AdoptRules(NEWEST_RULES), "")
@@ -387,12 +387,12 @@ def passed_on(partition: Partition, event: str) -> tuple[Registration, Registrat
 def test_parts_of_an_invoice_split_by_old_rules_are_credited_separately(
     partition: Partition, event: str, step
 ):
-    buyer, colleague = passed_on(partition, event)
+    buyer, colleague = transfer_under_rules_10(partition, event)
     partition.ask(ask.CancelEvent(), event)
     for registration, paid_minor in [(buyer, 14_900), (colleague, 30_000)][::step]:
-        paid(partition, registration, -paid_minor)
+        record_payment(partition, registration, -paid_minor)
         if registration is buyer:
-            invoiced(partition, buyer, actor=Actor.SYSTEM)
+            issue_invoice(partition, buyer, actor=Actor.SYSTEM)
         assert [total for _, total in documents(partition, registration)[1:]] == [-paid_minor]
         last = partition.registration(registration.id).invoices[-1]
         assert (last.about, last.partly) == ("HC27-0001", True)
@@ -400,21 +400,21 @@ def test_parts_of_an_invoice_split_by_old_rules_are_credited_separately(
 
 def test_refund_for_a_cancelled_event_cancels_the_invoice(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
-    paid(partition, registration, 14_900)
-    invoiced(partition, registration)
+    record_payment(partition, registration, 14_900)
+    issue_invoice(partition, registration)
     partition.ask(ask.CancelEvent(), event)
-    paid(partition, registration, -14_900)
+    record_payment(partition, registration, -14_900)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
 
 
 def test_invoice_is_refused_for_a_single_ticket_link_or_an_inactive_order(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
-    by_ticket = invoiced(
+    by_ticket = issue_invoice(
         partition, registration, actor=Actor.REGISTRANT, holder=1, seat=registration.seats[0].number
     )
     assert by_ticket.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     partition.ask(ask.ReleaseHold(registration.id), event)
-    assert invoiced(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
+    assert issue_invoice(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
 
 
 def test_corrections_stop_at_the_document_limit(
@@ -424,11 +424,11 @@ def test_corrections_stop_at_the_document_limit(
     monkeypatch.setattr(limits, "INVOICES_MAX", 4)
     monkeypatch.setattr(limits, "INVOICES_ASKED_MAX", 4)
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     for key in ("vip", "std", "vip", "std"):
         partition.ask(ask.Move(registration.id, registration.seats[0].number, key), event)
     assert [total for _, total in documents(partition, registration)] == [14_900, -14_900, 30_000, -30_000]
-    assert invoiced(partition, registration).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert issue_invoice(partition, registration).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 @pytest.mark.parametrize("seed", range(25))
@@ -436,8 +436,8 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
     random = Random(seed)
     partition, asker = under_rules(), None
     events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
-    asker = Asker(partition, events)
-    partition.of(events[1]).next_seat = 990
+    asker = CommandGenerator(partition, events)
+    partition.state_of(events[1]).next_seat = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
@@ -445,7 +445,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
         if random.random() < 0.2:
             candidates = [
                 candidate
-                for candidate in partition.of(random.choice(events)).registrations.values()
+                for candidate in partition.state_of(random.choice(events)).registrations.values()
                 if candidate
             ]
             if candidates:
@@ -454,7 +454,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
                     ask.IssueInvoice(registration.id, "X", "en", BOX), registration.event
                 )
         if envelope is not None and isinstance(envelope.body, ask.Register) and random.random() < 0.3:
-            envelope.body.invoice = WISH
+            envelope.body.invoice = INVOICE_REQUEST
         for fact in partition.judge(envelope).facts if envelope is not None else ():
             after = fact.registration
             if after is None or after.invoices is UNSET:
@@ -481,12 +481,12 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
     assert any(numbers.values())
     for event, used in numbers.items():
         assert used == list(range(1, len(used) + 1)), "numbers have no gaps"
-        assert partition.of(event).counters.last_invoice == len(used)
+        assert partition.state_of(event).counters.last_invoice == len(used)
 
 
 def test_event_changes_appear_only_on_later_documents(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     before = partition.registration(registration.id).invoices
     spec = replace(partition.event(event).spec, title=text("Other"), starts_local="2027-05-01T09:00")
     partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
@@ -499,8 +499,12 @@ def test_event_changes_appear_only_on_later_documents(partition: Partition, even
     ]
 
 
-def wished(partition: Partition, event: str, *categories: str, method: PaymentMethod) -> Registration:
-    return partition.registration(partition.registered(event, *categories, payment=method, invoice=WISH))
+def register_with_invoice(
+    partition: Partition, event: str, *categories: str, method: PaymentMethod
+) -> Registration:
+    return partition.registration(
+        partition.registered(event, *categories, payment=method, invoice=INVOICE_REQUEST)
+    )
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
@@ -508,7 +512,7 @@ def test_invoice_requested_at_checkout_is_issued_with_the_registration(
     partition: Partition, event: str, method: PaymentMethod
 ):
     """Both are in the same fact, so that the confirmation mail can attach the invoice."""
-    registration = wished(partition, event, "std", method=method)
+    registration = register_with_invoice(partition, event, "std", method=method)
     [invoice] = registration.invoices or ()
     assert (invoice.name, invoice.version, registration.version) == ("HC27-0001", 1, 1)
     assert (invoice.due is not UNSET) == (method is PaymentMethod.TRANSFER)
@@ -525,27 +529,27 @@ def test_waitlisted_order_is_invoiced_when_it_is_promoted(partition: Partition):
         )
     )
     first = partition.registration(partition.registered(event, "std", payment=PaymentMethod.AT_DOOR))
-    registration = wished(partition, event, "std", method=PaymentMethod.AT_DOOR)
+    registration = register_with_invoice(partition, event, "std", method=PaymentMethod.AT_DOOR)
     assert (registration.status, registration.invoices) == (RegistrationStatus.WAITLISTED, UNSET)
     partition.ask(ask.Cancel(first.id), event)
     assert documents(partition, registration) == [("HC27-0001", 14_900)]
 
 
 def test_receipt_is_issued_only_after_full_payment(partition: Partition, event: str):
-    wish = replace(WISH, receipt=True)
+    wish = replace(INVOICE_REQUEST, receipt=True)
     method = PaymentMethod.AT_DOOR
     registration = partition.registration(partition.registered(event, "std", payment=method, invoice=wish))
     assert registration.invoices is UNSET
-    paid(partition, registration, 10_000)
+    record_payment(partition, registration, 10_000)
     assert partition.registration(registration.id).invoices is UNSET
-    paid(partition, registration, 4_900)
+    record_payment(partition, registration, 4_900)
     assert documents(partition, registration) == [("HC27-0001", 14_900)]
 
 
 def test_online_order_is_invoiced_only_after_payment(partition: Partition):
     prices = (category("std", price_minor=14_900),)
     event = partition.create(event_spec(categories=prices, payment=PaymentTerms(online=OnlinePayment())))
-    registration = wished(partition, event, "std", method=PaymentMethod.ONLINE)
+    registration = register_with_invoice(partition, event, "std", method=PaymentMethod.ONLINE)
     assert (registration.status, registration.invoices) == (RegistrationStatus.HELD, UNSET)
     body = ask.RecordPayment(registration.id, registration.person, 14_900, "pay_1", MoneySource.PROVIDER)
     partition.ask(body, event, actor=Actor.SYSTEM)
@@ -554,12 +558,12 @@ def test_online_order_is_invoiced_only_after_payment(partition: Partition):
 
 def test_payment_for_a_cancelled_order_is_invoiced_only_if_retained(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id), event)
-    paid(partition, registration, 14_900)
+    record_payment(partition, registration, 14_900)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
-    assert invoiced(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
-    paid(partition, registration, -10_000)
+    assert issue_invoice(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
+    record_payment(partition, registration, -10_000)
     partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
     assert documents(partition, registration)[2:] == [("HC27-0003", 4_900)]
 
@@ -570,8 +574,8 @@ def test_payment_for_a_cancelled_order_is_invoiced_only_if_retained(partition: P
 def test_a_part_payment_for_a_hold_is_invoiced_as_it_is_charged(partition, event, ending, undecided):
     """An expired hold was never sold. One that is given up stays charged until the organizer has decided."""
     registration = partition.registration(partition.registered(event, "std"))
-    invoiced(partition, registration)
-    paid(partition, registration, 10_000)
+    issue_invoice(partition, registration)
+    record_payment(partition, registration, 10_000)
     body = ending(registration.id, 1) if ending is ask.ExpireHold else ending(registration.id)
     partition.later(15 * 86_400 if ending is ask.ExpireHold else 0)
     partition.ask(body, event, actor=Actor.SYSTEM)
@@ -582,9 +586,9 @@ def test_a_part_payment_for_a_hold_is_invoiced_as_it_is_charged(partition, event
 
 def test_payment_for_an_already_cancelled_ticket_is_not_invoiced(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std", "std"))
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
-    paid(partition, registration, 29_800)
+    record_payment(partition, registration, 29_800)
     assert [total for _, total in documents(partition, registration)] == [29_800, -29_800, 14_900]
 
 
@@ -592,9 +596,9 @@ def test_cancellation_drops_an_unpaid_addon_from_the_invoice_but_keeps_the_paid_
     partition: Partition, event: str
 ):
     registration = partition.registration(partition.registered(event, "std"))
-    paid(partition, registration, 14_900)
+    record_payment(partition, registration, 14_900)
     partition.ask(ask.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
-    invoiced(partition, registration)
+    issue_invoice(partition, registration)
     partition.ask(ask.Cancel(registration.id), event)
     assert [total for _, total in documents(partition, registration)] == [19_400, -19_400, 14_900]
     *_, invoice = partition.registration(registration.id).invoices or ()
@@ -613,18 +617,18 @@ def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method
             )
         )
         registration = partition.registration(partition.registered(event, "std", "std", payment=method))
-        invoiced(partition, registration)
-        paid(partition, registration, 10_000)
+        issue_invoice(partition, registration)
+        record_payment(partition, registration, 10_000)
         partition.ask(ask.CancelEvent(), event)
-        invoiced(partition, registration)
+        issue_invoice(partition, registration)
         assert [total for _, total in documents(partition, registration)] == [
             29_800,
             -29_800,
             *after_cancelling,
         ]
-    paid(partition, registration, -4_000)
+    record_payment(partition, registration, -4_000)
     assert sum(total for _, total in documents(partition, registration)) == 6_000
     partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
     assert sum(total for _, total in documents(partition, registration)) == 6_000
-    paid(partition, registration, -6_000)
+    record_payment(partition, registration, -6_000)
     assert sum(total for _, total in documents(partition, registration)) == 0

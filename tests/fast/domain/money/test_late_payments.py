@@ -4,7 +4,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.conference import TRANSFER, of_decision
+from tests.support.domain.conference import TRANSFER, registration_after
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource
@@ -32,7 +32,7 @@ class Purchase:
         self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
         wish = InvoiceWish("A-", "en", BOX) if invoice else UNSET
         command = ask.Register("ada", BOX, categories, 1, payment=method, invoice=wish)
-        registration = of_decision(self.partition.ask(command, self.event))
+        registration = registration_after(self.partition.ask(command, self.event))
         self.id, self.order = registration.id, order_of(registration)
 
     def get(self, registration_id=None):
@@ -74,8 +74,8 @@ class Purchase:
         """Rebook to the other occurrence, and return the id of the new registration."""
         old = self.get()
         command = ask.Register(old.person, BOX, self.categories, 1, booking="bok_1", order=order_of(old))
-        new = of_decision(self.partition.ask(command, self.other))
-        old_seats, new_seats = (tuple(seat.number for seat in side.seats) for side in (old, new))
+        new = registration_after(self.partition.ask(command, self.other))
+        old_seats, new_seats = (tuple(ticket.number for ticket in side.seats) for side in (old, new))
         self.submit(ask.LeaveOccurrence(old.id, old.person, new.id, old_seats))
         self.submit(ask.JoinOccurrence(new.id, new.person, new_seats, self.get().account.rebooked, False))
         return new.id

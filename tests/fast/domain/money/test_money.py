@@ -16,7 +16,7 @@ from tests.support.domain.conference import (
     addons,
     by_contact,
     conference,
-    of_decision,
+    registration_after,
     with_workshop,
 )
 from tests.support.domain.partition import Partition, kinds, sealed, under_rules
@@ -57,18 +57,22 @@ def event(partition: Partition) -> str:
     return partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
 
 
-def paid(partition: Partition, registration: Registration, amount_minor: int, **overrides: Any) -> Judgement:
+def record_payment(
+    partition: Partition, registration: Registration, amount_minor: int, **overrides: Any
+) -> Judgement:
     """Record a bank transfer, or a refund if the amount is negative."""
     body = ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
     return partition.ask(replace(body, **overrides), registration.event)
 
 
-def expired(partition: Partition, registration: Registration) -> Judgement:
+def expire_hold(partition: Partition, registration: Registration) -> Judgement:
     number = partition.registration(registration.id).hold_number
     return partition.ask(ask.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM)
 
 
-def passed_on(partition: Partition, registration: Registration, person: str, seat: int = 0) -> Registration:
+def transfer_ticket(
+    partition: Partition, registration: Registration, person: str, seat: int = 0
+) -> Registration:
     """Transfer a ticket and return the new holder's registration."""
     transfer = ask.Transfer(
         registration.id, person, sealed("cmd_" + "1" * 32), registration.seats[seat].number
@@ -80,18 +84,18 @@ def passed_on(partition: Partition, registration: Registration, person: str, sea
 
 def test_payments_keep_their_source_through_refunds(partition: Partition, event: str):
     """A refund is taken from the payment that it names, else from what is owed, then from the newest."""
-    held = of_decision(partition.register(event, "std"))
-    paid(partition, held, 10_000, reference="bank 1")
-    paid(partition, held, 20_000, source=MoneySource.PROVIDER, reference="pay_2")
-    paid(partition, held, 5_000, source=MoneySource.AT_DOOR)
-    after = of_decision(paid(partition, held, -3_000, reference="pay_2"))
+    held = registration_after(partition.register(event, "std"))
+    record_payment(partition, held, 10_000, reference="bank 1")
+    record_payment(partition, held, 20_000, source=MoneySource.PROVIDER, reference="pay_2")
+    record_payment(partition, held, 5_000, source=MoneySource.AT_DOOR)
+    after = registration_after(record_payment(partition, held, -3_000, reference="pay_2"))
     assert after.payment
     assert held_money(partition, after) == [
         (MoneySource.TRANSFER, 10_000, "bank 1"),
         (MoneySource.PROVIDER, 17_000, "pay_2"),
         (MoneySource.AT_DOOR, 5_000, ""),
     ]
-    paid(partition, held, -6_000)
+    record_payment(partition, held, -6_000)
     assert held_money(partition, after) == [
         (MoneySource.TRANSFER, 10_000, "bank 1"),
         (MoneySource.PROVIDER, 15_000, "pay_2"),
@@ -102,106 +106,106 @@ def test_payments_keep_their_source_through_refunds(partition: Partition, event:
 def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
     older = under_rules(MONEY_SOURCES - 1)
     event = older.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
-    held = of_decision(older.register(event, "std"))
-    paid(older, held, 10_000, source=UNSET)
+    held = registration_after(older.register(event, "std"))
+    record_payment(older, held, 10_000, source=UNSET)
     older.ask(ask.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
-    assert of_decision(paid(older, held, 20_000, reference="bank 2")).status is CONFIRMED
+    assert registration_after(record_payment(older, held, 20_000, reference="bank 2")).status is CONFIRMED
     assert held_money(older, held) == [
         (MoneySource.BY_HAND, 10_000, ""),
         (MoneySource.TRANSFER, 20_000, "bank 2"),
     ]
-    paid(older, held, -25_000)
+    record_payment(older, held, -25_000)
     assert held_money(older, held) == [(MoneySource.BY_HAND, 5_000, "")]
 
 
 def test_paying_90_percent_extends_the_hold_until_the_event_starts(partition: Partition, event: str):
-    nearly_paid = of_decision(partition.register(event, "std"))
-    underpaid = of_decision(partition.register(event, "std"))
-    paid(partition, nearly_paid, 27_000)
-    paid(partition, underpaid, 26_999)
+    nearly_paid = registration_after(partition.register(event, "std"))
+    underpaid = registration_after(partition.register(event, "std"))
+    record_payment(partition, nearly_paid, 27_000)
+    record_payment(partition, underpaid, 26_999)
     partition.later(14 * DAY_S)
-    assert kinds(expired(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
-    (fact,) = expired(partition, nearly_paid).facts
+    assert kinds(expire_hold(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
+    (fact,) = expire_hold(partition, nearly_paid).facts
     assert (fact.kind, fact.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, NEARLY_PAID)
     starts_ms = partition.event(event).spec.starts_ms()
     assert partition.registration(nearly_paid.id).hold_deadline_ms == starts_ms
     partition.later((starts_ms - partition.now_ms) // 1000)
-    assert kinds(expired(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
+    assert kinds(expire_hold(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event: str):
     """The 39 euros paid nearly cover the dinner (40 euros), but not the workshop (50 euros)."""
-    registration = of_decision(partition.register(event, "std"))
-    paid(partition, registration, 30_000)
+    registration = registration_after(partition.register(event, "std"))
+    record_payment(partition, registration, 30_000)
     for key in ("rust", "dinner"):
         by_contact(
             partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, key)
         )
-    paid(partition, registration, 3_900)
+    record_payment(partition, registration, 3_900)
     partition.later(14 * DAY_S)
-    assert kinds(expired(partition, registration)) == [FactKind.ADDON_EXPIRED]
+    assert kinds(expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
     after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
     assert after.hold_deadline_ms == partition.event(event).spec.starts_ms()
-    assert kinds(paid(partition, registration, 100)) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
+    assert kinds(record_payment(partition, registration, 100)) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
     assert addons(partition.registration(registration.id))["dinner"] is AddOnStatus.GIVEN
 
 
 def test_unmatched_payment_silently_extends_the_hold(partition: Partition, event: str):
     """If the payment turns out to be someone else's, the buyer is notified and has three more days."""
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     question = ask.QuestionPayment(held.id, "q1")
     (asked,) = partition.ask(question, event).facts
     assert (asked.kind, asked.reason) == (FactKind.REGISTRATION_CHANGED, PAYMENT_QUESTION)
     assert partition.ask(question, event).facts == []
     partition.later(14 * DAY_S)
-    (extended,) = expired(partition, held).facts
+    (extended,) = expire_hold(partition, held).facts
     assert (extended.kind, extended.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, PAYMENT_QUESTION)
     assert addressees(asked) == addressees(extended) == []
     (answered,) = partition.ask(replace(question, answered=True), event).facts
     assert [addressee.kind for addressee in addressees(answered)] == [NoticeKind.HOLD_EXTENDED]
     assert partition.registration(held.id).hold_deadline_ms == partition.now_ms + 3 * DAY_S * 1000
     partition.later(3 * DAY_S)
-    assert kinds(expired(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
+    assert kinds(expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_unmatched_payment_resolved_in_time_keeps_the_deadline(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     partition.ask(ask.QuestionPayment(held.id, "q1"), event)
     partition.ask(ask.QuestionPayment(held.id, "q2"), event)
     partition.ask(ask.QuestionPayment(held.id, "q1", answered=True), event)
     assert partition.registration(held.id).hold_deadline_ms == held.hold_deadline_ms
-    after = of_decision(paid(partition, held, 30_000, question="q2"))
+    after = registration_after(record_payment(partition, held, 30_000, question="q2"))
     assert after.payment
     assert (after.status, after.payment.questions) == (CONFIRMED, UNSET)
 
 
 def test_accepting_an_underpayment_lowers_the_price_to_the_amount_paid(partition: Partition, event: str):
     held = with_workshop(partition, event)
-    after = of_decision(paid(partition, held, 34_900, accept_less=True))
+    after = registration_after(record_payment(partition, held, 34_900, accept_less=True))
     assert (after.status, after.total_minor()) == (CONFIRMED, 34_900)
-    short = of_decision(partition.register(event, "std"))
-    paid(partition, short, 29_000)
-    after = of_decision(paid(partition, short, 0, accept_less=True))
+    short = registration_after(partition.register(event, "std"))
+    record_payment(partition, short, 29_000)
+    after = registration_after(record_payment(partition, short, 0, accept_less=True))
     assert (after.status, after.total_minor()) == (CONFIRMED, 29_000)
 
 
 def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partition, event: str):
     anna = with_workshop(partition, event)
-    cleo = passed_on(partition, anna, "cleo")
+    cleo = transfer_ticket(partition, anna, "cleo")
     assert (cleo.status, cleo.person, cleo.total_minor()) == (HELD, "cleo", 35_000)
     assert cleo.hold_deadline_ms == anna.hold_deadline_ms
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     assert by_contact(partition, anna, ask.Cancel(anna.id, 1)).decision.refusal is Refusal.NOT_ACTIVE
-    assert kinds(paid(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert kinds(record_payment(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
     partition: Partition, event: str
 ):
-    anna = of_decision(partition.register(event, "std", "std", "std"))
-    cleo = passed_on(partition, anna, "cleo")
-    judgement = paid(partition, anna, 90_000, reference="bank 1")
+    anna = registration_after(partition.register(event, "std", "std", "std"))
+    cleo = transfer_ticket(partition, anna, "cleo")
+    judgement = record_payment(partition, anna, 90_000, reference="bank 1")
     assert kinds(judgement) == [FactKind.REGISTRATION_CONFIRMED] * 2
     assert judgement.decision.subject == anna.id
     for registration, minor in ((anna, 60_000), (cleo, 30_000)):
@@ -212,11 +216,11 @@ def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
 
 
 def test_buyers_payment_reaches_a_ticket_that_was_transferred_twice(partition: Partition, event: str):
-    anna = of_decision(partition.register(event, "std", "std"))
-    cleo = passed_on(partition, anna, "cleo")
-    dora = passed_on(partition, cleo, "dora")
-    paid(partition, anna, 30_000)
-    first, second = paid(partition, anna, 31_000).facts
+    anna = registration_after(partition.register(event, "std", "std"))
+    cleo = transfer_ticket(partition, anna, "cleo")
+    dora = transfer_ticket(partition, cleo, "dora")
+    record_payment(partition, anna, 30_000)
+    first, second = record_payment(partition, anna, 31_000).facts
     assert (first.registration or dora).id == anna.id
     assert (second.registration or anna).id == dora.id
     assert second.kind is FactKind.REGISTRATION_CONFIRMED
@@ -228,29 +232,29 @@ def test_buyers_payment_reaches_a_ticket_that_was_transferred_twice(partition: P
 def test_payment_solely_for_a_transferred_ticket_notifies_only_its_new_holder(
     partition: Partition, event: str
 ):
-    anna = of_decision(partition.register(event, "std", "std"))
-    passed_on(partition, anna, "cleo")
-    paid(partition, anna, 30_000)
-    first, second = paid(partition, anna, 30_000).facts
+    anna = registration_after(partition.register(event, "std", "std"))
+    transfer_ticket(partition, anna, "cleo")
+    record_payment(partition, anna, 30_000)
+    first, second = record_payment(partition, anna, 30_000).facts
     assert (first.kind, first.reason) == (FactKind.REGISTRATION_PAYMENT_RECORDED, PASSED_ON)
     assert [addressee.recipient for fact in (first, second) for addressee in addressees(fact)] == ["cleo"]
 
 
 def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Partition, event: str):
-    anna = of_decision(partition.register(event, "std", "std"))
-    cleo = passed_on(partition, anna, "cleo")
+    anna = registration_after(partition.register(event, "std", "std"))
+    cleo = transfer_ticket(partition, anna, "cleo")
     partition.later(14 * DAY_S)
     for registration in (anna, cleo):
-        assert kinds(expired(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
-    late = paid(partition, anna, 60_000)
+        assert kinds(expire_hold(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
+    late = record_payment(partition, anna, 60_000)
     assert [(fact.kind, fact.reason) for fact in late.facts] == [
         (FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     ] * 2
 
 
 def test_transferring_the_unpaid_ticket_confirms_the_paid_remainder(partition: Partition, event: str):
-    anna = of_decision(partition.register(event, "std", "std"))
-    paid(partition, anna, 30_000)
+    anna = registration_after(partition.register(event, "std", "std"))
+    record_payment(partition, anna, 30_000)
     transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[1].number)
     judgement = by_contact(partition, anna, transfer)
     assert kinds(judgement) == [
@@ -268,12 +272,12 @@ def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partitio
     """A waitlisted party stays one registration. The buyer can leave it, and Cleo keeps her place."""
     event = partition.create(conference(seats=2))
     partition.registered(event)
-    party = of_decision(partition.register(event, "std", "std"))
-    kept, transferred = (seat.number for seat in party.seats)
+    party = registration_after(partition.register(event, "std", "std"))
+    kept, transferred = (ticket.number for ticket in party.seats)
     by_contact(partition, party, ask.Transfer(party.id, "cleo", sealed("cmd_1"), transferred))
     attempt = by_contact(partition, party, ask.Cancel(party.id, transferred))
     assert attempt.decision.refusal is Refusal.UNKNOWN_SEAT
     by_contact(partition, party, ask.Cancel(party.id))
     after = partition.registration(party.id)
-    assert [(seat.number, seat.active) for seat in after.seats] == [(kept, False), (transferred, True)]
+    assert [(ticket.number, ticket.active) for ticket in after.seats] == [(kept, False), (transferred, True)]
     assert after.status is CONFIRMED, "there was room for one"

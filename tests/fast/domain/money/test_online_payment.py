@@ -5,8 +5,13 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import addons, by_contact, conference, of_decision
-from tests.support.domain.online_payments import NEXT_TRY, TRY, opened, paid
+from tests.support.domain.conference import addons, by_contact, conference, registration_after
+from tests.support.domain.online_payments import (
+    FIRST_PAYMENT,
+    SECOND_PAYMENT,
+    open_payment,
+    record_provider_payment,
+)
 from tests.support.domain.partition import Partition, kinds, under_rules
 from tests.support.domain.refunds import held_money
 from veltrix.domain import commands as ask
@@ -34,117 +39,122 @@ def event(partition):
     return partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
 
 
-def closed(partition, registration, payment=TRY):
+def close_payment(partition, registration, payment=FIRST_PAYMENT):
     """Report that the provider no longer accepts this payment."""
     return partition.ask(ask.ClosePayment(registration.id, payment), registration.event, actor=Actor.SYSTEM)
 
 
-def ticked(partition, registration):
+def try_expire_hold(partition, registration):
     number = partition.registration(registration.id).hold_number
     return partition.ask(ask.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM)
 
 
 def test_timely_payment_confirms_the_registration(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     assert held.status is RegistrationStatus.HELD
     assert held.payment.method is PaymentMethod.ONLINE
     assert held.hold_deadline_ms == partition.now_ms + 30 * MINUTE_S * 1000
-    begun = opened(partition, held)
-    assert of_decision(begun).payment.opened.amount_minor == 30_000
+    begun = open_payment(partition, held)
+    assert registration_after(begun).payment.opened.amount_minor == 30_000
     assert [addressee for fact in begun.facts for addressee in addressees(fact)] == []
-    after = of_decision(paid(partition, held, 30_000))
+    after = registration_after(record_provider_payment(partition, held, 30_000))
     assert after.status is RegistrationStatus.CONFIRMED
     assert after.payment.opened is UNSET
-    assert held_money(partition, after) == [(MoneySource.PROVIDER, 30_000, f"ref {TRY}")]
+    assert held_money(partition, after) == [(MoneySource.PROVIDER, 30_000, f"ref {FIRST_PAYMENT}")]
 
 
 def test_hold_expires_only_after_its_open_payment_is_closed(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
     partition.later(31 * MINUTE_S)
-    extended = ticked(partition, held)
+    extended = try_expire_hold(partition, held)
     assert kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
-    assert of_decision(extended).payment.opened.closing_until_ms is not UNSET
+    assert registration_after(extended).payment.opened.closing_until_ms is not UNSET
     assert addressees(extended.facts[0]) == []
     partition.later(limits.PAYMENT_CLOSING_S + 1)
-    assert kinds(ticked(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
-    closed(partition, held)
+    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    close_payment(partition, held)
     partition.later(1)
-    assert kinds(ticked(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
+    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_hold_expires_after_a_day_if_its_payment_is_never_closed(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
     partition.later(31 * MINUTE_S)
-    ticked(partition, held)
+    try_expire_hold(partition, held)
     partition.later(limits.DAY_MS / 1000 - 1)
-    assert kinds(ticked(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     partition.later(limits.PAYMENT_CLOSING_S + 1)
-    ended = ticked(partition, held)
+    ended = try_expire_hold(partition, held)
     assert kinds(ended) == [FactKind.REGISTRATION_EXPIRED]
-    assert of_decision(ended).payment.opened is UNSET
+    assert registration_after(ended).payment.opened is UNSET
 
 
 def test_system_extends_the_hold_of_a_buyer_delayed_by_the_provider(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
 
     def open_as_system():
-        return partition.ask(ask.OpenPayment(held.id, TRY), event, actor=Actor.SYSTEM)
+        return partition.ask(ask.OpenPayment(held.id, FIRST_PAYMENT), event, actor=Actor.SYSTEM)
 
-    opened(partition, held)
+    open_payment(partition, held)
     assert open_as_system().facts == []
     partition.later(31 * MINUTE_S)
-    ticked(partition, held)
-    assert opened(partition, held).facts == []
+    try_expire_hold(partition, held)
+    assert open_payment(partition, held).facts == []
     extended = open_as_system()
     assert kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     assert addressees(extended.facts[0]) == []
-    after = of_decision(extended)
+    after = registration_after(extended)
     assert after.hold_deadline_ms == partition.now_ms + limits.PAYMENT_LEAST_S * 1000
     assert after.payment.opened.closing_until_ms is UNSET
     partition.later(limits.PAYMENT_LEAST_S + 1)
-    assert of_decision(ticked(partition, held)).payment.opened.closing_until_ms is not UNSET
+    assert registration_after(try_expire_hold(partition, held)).payment.opened.closing_until_ms is not UNSET
 
 
 def test_open_payment_completed_after_the_deadline_confirms_the_registration(
     partition: Partition, event: str
 ):
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
     partition.later(31 * MINUTE_S)
-    ticked(partition, held)
-    assert of_decision(paid(partition, held, 30_000)).status is RegistrationStatus.CONFIRMED
+    try_expire_hold(partition, held)
+    assert (
+        registration_after(record_provider_payment(partition, held, 30_000)).status
+        is RegistrationStatus.CONFIRMED
+    )
 
 
 def test_only_one_payment_can_be_open_and_only_during_the_hold(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
-    assert opened(partition, held).facts == []
-    assert opened(partition, held, NEXT_TRY).decision.refusal is Refusal.PAYMENT_REFUSED
-    assert closed(partition, held, NEXT_TRY).facts == []
-    closed(partition, held)
-    again = of_decision(opened(partition, held, NEXT_TRY))
-    assert (again.payment.opened.id, again.hold_deadline_ms) == (NEXT_TRY, held.hold_deadline_ms)
-    closed(partition, held, NEXT_TRY)
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
+    assert open_payment(partition, held).facts == []
+    assert open_payment(partition, held, SECOND_PAYMENT).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert close_payment(partition, held, SECOND_PAYMENT).facts == []
+    close_payment(partition, held)
+    again = registration_after(open_payment(partition, held, SECOND_PAYMENT))
+    assert (again.payment.opened.id, again.hold_deadline_ms) == (SECOND_PAYMENT, held.hold_deadline_ms)
+    close_payment(partition, held, SECOND_PAYMENT)
     partition.later(31 * MINUTE_S)
-    assert opened(partition, held).decision.refusal is Refusal.NOT_HELD
+    assert open_payment(partition, held).decision.refusal is Refusal.NOT_HELD
 
 
 def test_contact_cannot_close_a_payment_or_pay_a_settled_order(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
-    refused = by_contact(partition, held, ask.ClosePayment(held.id, TRY))
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
+    refused = by_contact(partition, held, ask.ClosePayment(held.id, FIRST_PAYMENT))
     assert refused.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
-    paid(partition, held, 30_000)
-    assert opened(partition, held, NEXT_TRY).decision.refusal is Refusal.PAYMENT_REFUSED
+    record_provider_payment(partition, held, 30_000)
+    assert open_payment(partition, held, SECOND_PAYMENT).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 def test_promotion_from_the_waitlist_allows_a_day_to_pay(partition: Partition):
     """The buyer is not at the checkout when a seat becomes free."""
     spec = conference(payment=PaymentTerms(online=OnlinePayment()))
     event = partition.create(spec)
-    everybody = [of_decision(partition.register(event, "std")) for _ in range(spec.pools[0].capacity + 1)]
+    everybody = [
+        registration_after(partition.register(event, "std")) for _ in range(spec.pools[0].capacity + 1)
+    ]
     waiting = everybody[-1]
     assert waiting.status is RegistrationStatus.WAITLISTED
     by_contact(partition, everybody[0], ask.ReleaseHold(everybody[0].id))
@@ -153,28 +163,28 @@ def test_promotion_from_the_waitlist_allows_a_day_to_pay(partition: Partition):
 
 
 def test_held_addon_expires_only_after_its_open_payment_is_closed(partition: Partition, event: str):
-    registration = of_decision(partition.register(event, "std"))
-    opened(partition, registration)
-    paid(partition, registration, 30_000)
+    registration = registration_after(partition.register(event, "std"))
+    open_payment(partition, registration)
+    record_provider_payment(partition, registration, 30_000)
     chosen = by_contact(
         partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
     )
-    assert addons(of_decision(chosen)) == {"rust": AddOnStatus.HELD}
-    opened(partition, registration, NEXT_TRY)
+    assert addons(registration_after(chosen)) == {"rust": AddOnStatus.HELD}
+    open_payment(partition, registration, SECOND_PAYMENT)
     partition.later(31 * MINUTE_S)
-    assert kinds(ticked(partition, registration)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
-    closed(partition, registration, NEXT_TRY)
+    assert kinds(try_expire_hold(partition, registration)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    close_payment(partition, registration, SECOND_PAYMENT)
     partition.later(1)
-    assert kinds(ticked(partition, registration)) == [FactKind.ADDON_EXPIRED]
+    assert kinds(try_expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
 
 
 def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(
     partition: Partition, event: str
 ):
-    registration = of_decision(partition.register(event, "std", "std"))
-    opened(partition, registration)
-    paid(partition, registration, 60_000)
-    own, transferred = (seat.number for seat in registration.seats)
+    registration = registration_after(partition.register(event, "std", "std"))
+    open_payment(partition, registration)
+    record_provider_payment(partition, registration, 60_000)
+    own, transferred = (ticket.number for ticket in registration.seats)
     by_contact(partition, registration, ask.ChooseAddOn(registration.id, own, "rust"))
     judgement = by_contact(
         partition, registration, ask.Transfer(registration.id, "friend", registration.box, transferred)
@@ -185,12 +195,12 @@ def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(
 
 
 def test_mistaken_payment_is_reversed_without_being_reported_as_a_refund(partition: Partition, event: str):
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     cash = ask.RecordPayment(held.id, held.person, 30_000, source=MoneySource.AT_DOOR)
-    assert of_decision(partition.ask(cash, event)).payment.paid_minor == 30_000
+    assert registration_after(partition.ask(cash, event)).payment.paid_minor == 30_000
     undone = partition.ask(replace(cash, amount_minor=-30_000, mistaken=True), event)
     notice_kinds = [addressee.kind for fact in undone.facts for addressee in addressees(fact)]
     assert notice_kinds == [NoticeKind.PAYMENT_TAKEN_BACK]
-    after = of_decision(undone)
+    after = registration_after(undone)
     assert (after.payment.paid_minor, after.payment.returned) == (0, UNSET)
     assert after.status is RegistrationStatus.CONFIRMED, "a reversal does not revoke the confirmation"

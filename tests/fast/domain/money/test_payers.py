@@ -8,18 +8,18 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.conference import by_contact, registration_after
 from tests.support.domain.partition import under_rules
 from tests.support.domain.refunds import (
     DAY_S,
     LATER,
     PAY,
-    automatic,
-    bought,
+    automatic_refunds,
+    buy_online,
     days_before,
     held_money,
     paid_conference,
-    recorded,
+    record_online_payment,
     statement,
 )
 from tests.support.wire.examples import BOX
@@ -42,7 +42,7 @@ def partition(request):
 
 def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     spec = partition.event(event).spec
     partition.now_ms = spec.starts_ms() - 3 * DAY_S * 1000
     moved = replace(spec, full_refund=FullRefund(partition.now_ms + DAY_S * 1000))
@@ -52,14 +52,14 @@ def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
         ticket = registration.seats[0].number
         judgement = partition.ask(ask.Transfer(registration.id, person, BOX, ticket), event)
         registration = judgement.facts[1].registration
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
 def test_extending_a_closed_payment_does_not_reopen_it(partition):
     """Two processes can race to close and extend a payment. Reopening would hold the seats for a day."""
     event = paid_conference(partition)
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     for body in (
         ask.OpenPayment(held.id, PAY),
         ask.OpenPayment(held.id, PAY, longer=True),
@@ -72,19 +72,19 @@ def test_extending_a_closed_payment_does_not_reopen_it(partition):
 
 def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partition):
     event = paid_conference(partition)
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    transferred = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
-    paid = recorded(partition, transferred, 30_000, question=PAY)
+    transferred = registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
+    paid = record_online_payment(partition, transferred, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 
 
 def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
     event = paid_conference(partition)
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    corrected = of_decision(partition.ask(ask.Transfer(held.id, "right", BOX, corrects=True), event))
-    paid = recorded(partition, corrected, 30_000, question=PAY)
+    corrected = registration_after(partition.ask(ask.Transfer(held.id, "right", BOX, corrects=True), event))
+    paid = record_online_payment(partition, corrected, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [False]
     assert order_of(paid) == order_of(held)
 
@@ -94,26 +94,26 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
     partition, opened_first, friends_minor
 ):
     event = paid_conference(partition)
-    held = of_decision(partition.register(event, "std", "std", "std"))
-    _, returned, transferred = (seat.number for seat in held.seats)
+    held = registration_after(partition.register(event, "std", "std", "std"))
+    _, returned, transferred = (ticket.number for ticket in held.seats)
     steps = [ask.Transfer(held.id, "bo", BOX, transferred), ask.OpenPayment(held.id, PAY)]
     for body in (*(reversed(steps) if opened_first else steps), ask.Cancel(held.id, returned)):
         assert partition.ask(body, event).decision.refusal is None
-    registrations = partition.of(event).registrations
-    recorded(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
+    registrations = partition.state_of(event).registrations
+    record_online_payment(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
     assert registrations[held.id].payment.paid_minor == 60_000
     assert registrations[received_id(held.id, transferred)].payment.paid_minor == friends_minor
 
 
-def passed_on(partition, event, *categories):
+def buy_and_transfer(partition, event, *categories):
     """Buy tickets online, transfer the registration to Bo and return it."""
-    registration = bought(partition, event, *categories)
-    return of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    registration = buy_online(partition, event, *categories)
+    return registration_after(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
 
 
-def with_extra(partition, registration, category="dinner", source=MoneySource.PROVIDER):
+def buy_addon(partition, registration, category="dinner", source=MoneySource.PROVIDER):
     """Add an add-on to the first ticket, pay for it and return the registration."""
-    registration = of_decision(
+    registration = registration_after(
         by_contact(
             partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, category)
         )
@@ -122,55 +122,60 @@ def with_extra(partition, registration, category="dinner", source=MoneySource.PR
     body = ask.RecordPayment(
         registration.id, registration.person, registration.seats[-1].price_minor, reference, source
     )
-    return of_decision(partition.ask(body, registration.event))
+    return registration_after(partition.ask(body, registration.event))
 
 
-def given_back(partition, registration, seat=None):
+def cancel_as_holder(partition, registration, seat=None):
     """Cancel the ticket at this index, or all tickets, and return the registration."""
     number = None if seat is None else registration.seats[seat].number
-    return of_decision(by_contact(partition, registration, ask.Cancel(registration.id, number)))
+    return registration_after(by_contact(partition, registration, ask.Cancel(registration.id, number)))
 
 
 def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
-    registration = with_extra(partition, passed_on(partition, paid_conference(partition)))
-    assert automatic(partition, given_back(partition, registration, -1)) == [0, 4_000]
+    registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition)))
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, -1)) == [0, 4_000]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
 def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
     event = paid_conference(partition)
-    registration = with_extra(partition, passed_on(partition, event))
+    registration = buy_addon(partition, buy_and_transfer(partition, event))
     days_before(partition, event, 8)
-    registration, owed = given_back(partition, registration), [15_000, 2_000]
+    registration, owed = cancel_as_holder(partition, registration), [15_000, 2_000]
     for index in order:
-        assert automatic(partition, registration) == owed
-        registration, owed[index] = recorded(partition, registration, -owed[index], (PAY, LATER)[index]), 0
+        assert automatic_refunds(partition, registration) == owed
+        registration, owed[index] = (
+            record_online_payment(partition, registration, -owed[index], (PAY, LATER)[index]),
+            0,
+        )
     assert registration.payment.paid_minor == registration.total_minor()
 
 
 def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(partition):
-    held = of_decision(partition.register(paid_conference(partition), "std"))
-    held = of_decision(by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust")))
-    recorded(partition, held, 35_000)
-    registration = with_extra(
-        partition, of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event))
+    held = registration_after(partition.register(paid_conference(partition), "std"))
+    held = registration_after(
+        by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust"))
     )
-    assert automatic(partition, given_back(partition, registration, 1)) == [5_000, 0]
+    record_online_payment(partition, held, 35_000)
+    registration = buy_addon(
+        partition, registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event))
+    )
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, 1)) == [5_000, 0]
 
 
 def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
-    registration = passed_on(partition, paid_conference(partition), "student")
+    registration = buy_and_transfer(partition, paid_conference(partition), "student")
     partition.ask(ask.Move(registration.id, registration.seats[0].number, "std"), registration.event)
-    recorded(partition, registration, 20_000, LATER)
-    registration = of_decision(
+    record_online_payment(partition, registration, 20_000, LATER)
+    registration = registration_after(
         partition.ask(ask.Move(registration.id, registration.seats[0].number, "student"), registration.event)
     )
-    assert automatic(partition, registration) == [0, 20_000]
+    assert automatic_refunds(partition, registration) == [0, 20_000]
 
 
 def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partition):
-    registration = with_extra(partition, passed_on(partition, paid_conference(partition), "std", "std"))
-    received = of_decision(
+    registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition), "std", "std"))
+    received = registration_after(
         partition.ask(
             ask.Transfer(registration.id, "cy", BOX, registration.seats[1].number), registration.event
         )
@@ -179,26 +184,30 @@ def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partiti
 
 
 def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(partition):
-    held = of_decision(partition.register(paid_conference(partition), "std"))
+    held = registration_after(partition.register(paid_conference(partition), "std"))
     ticket = held.seats[0].number
     by_contact(partition, held, ask.ChooseAddOn(held.id, ticket, "rust"))
-    recorded(partition, held, 35_000)
-    received = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
+    record_online_payment(partition, held, 35_000)
+    received = registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
     assert held_money(partition, received) == [(MoneySource.PROVIDER, 35_000, PAY)]
 
 
 @pytest.mark.parametrize("source", [MoneySource.BY_HAND, MoneySource.TRANSFER])
 def test_holders_offline_payment_is_not_refunded_to_the_previous_holders_card(partition, source):
-    registration = with_extra(partition, passed_on(partition, paid_conference(partition)), source=source)
-    registration = given_back(partition, registration, -1)
-    assert automatic(partition, registration) == [0, 0]
+    registration = buy_addon(
+        partition, buy_and_transfer(partition, paid_conference(partition)), source=source
+    )
+    registration = cancel_as_holder(partition, registration, -1)
+    assert automatic_refunds(partition, registration) == [0, 0]
     assert [line.owed_minor for line in statement(partition, registration).payments] == [0, 4_000]
 
 
 def test_manual_refund_is_deducted_from_the_payment_that_is_owed_back(partition):
     event = paid_conference(partition)
-    registration = given_back(partition, with_extra(partition, passed_on(partition, event, "std", "std")), 1)
-    after = of_decision(
+    registration = cancel_as_holder(
+        partition, buy_addon(partition, buy_and_transfer(partition, event, "std", "std")), 1
+    )
+    after = registration_after(
         partition.ask(ask.RecordPayment(registration.id, registration.person, -30_000), event)
     )
     assert [line.held_minor for line in statement(partition, after).payments] == [30_000, 4_000]
@@ -206,8 +215,8 @@ def test_manual_refund_is_deducted_from_the_payment_that_is_owed_back(partition)
 
 def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(partition):
     event = paid_conference(partition)
-    registration = recorded(partition, bought(partition, event), 30_000, LATER)
-    received = of_decision(
+    registration = record_online_payment(partition, buy_online(partition, event), 30_000, LATER)
+    received = registration_after(
         partition.ask(ask.Transfer(registration.id, "bo", BOX, registration.seats[0].number), event)
     )
     ((_, _, moved_reference),) = held_money(partition, received)
@@ -219,10 +228,10 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
 
 def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
     partition = under_rules()
-    registration = bought(partition, paid_conference(partition), "student", "student")
+    registration = buy_online(partition, paid_conference(partition), "student", "student")
     first, second = (seat.number for seat in registration.seats)
     partition.ask(ask.Move(registration.id, first, "std"), registration.event)
-    received = of_decision(
+    received = registration_after(
         partition.ask(ask.Transfer(registration.id, "bo", BOX, second), registration.event)
     )
     assert [statement(partition, side).due_minor for side in (registration, received)] == [20_000, 0]
@@ -231,9 +240,9 @@ def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
 def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
     partition = under_rules()
     event = paid_conference(partition)
-    registration = given_back(partition, bought(partition, event, "std", "std"), 1)
-    received = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
-    received = of_decision(
+    registration = cancel_as_holder(partition, buy_online(partition, event, "std", "std"), 1)
+    received = registration_after(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    received = registration_after(
         by_contact(partition, received, ask.ChooseAddOn(received.id, received.seats[0].number, "dinner"))
     )
     both = [(partition.event(event), received)]
@@ -248,8 +257,10 @@ def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced)
     """A part payment keeps its payer either way."""
     partition = under_rules()
     event = paid_conference(partition)
-    registration = recorded(partition, of_decision(partition.register(event, "std")), 10_000)
-    received = of_decision(
+    registration = record_online_payment(
+        partition, registration_after(partition.register(event, "std")), 10_000
+    )
+    received = registration_after(
         partition.ask(ask.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
     )
     assert [charge.order for charge in received.account.charges] == [

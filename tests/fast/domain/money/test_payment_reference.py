@@ -33,9 +33,9 @@ NUMBERS = st.integers(1, 2**31)
 def reference(number: int, event: str = EVENT) -> str:
     """Return the reference of a registration whose first ticket has this number."""
     box = EncryptedPayload("key", "cmd", 1, b"")
-    seats = Ticket(number, "std", 4900, "EUR"), Ticket(number + 1, "std", 4900, "EUR")
+    tickets = Ticket(number, "std", 4900, "EUR"), Ticket(number + 1, "std", 4900, "EUR")
     return payment_reference(
-        Registration("reg_" + "a" * 32, event, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
+        Registration("reg_" + "a" * 32, event, 1, RegistrationStatus.HELD, "p", box, tickets, 0, 0)
     )
 
 
@@ -53,8 +53,8 @@ def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(numbe
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
 def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
     box = EncryptedPayload("key", "cmd", 1, b"")
-    seats = (Ticket(number, "std", 4900, "EUR"),)
-    registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
+    tickets = (Ticket(number, "std", 4900, "EUR"),)
+    registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, tickets, 0, 0)
     registration.former_holders = tuple(
         FormerHolder(f"ord_{index}", index + 1, "p", box) for index in range(transfers)
     )

@@ -27,7 +27,7 @@ REGULAR = category("std", price_minor=2000, after="early")
 STEPS = event_spec(pools=(PoolSpec("main", 50), PoolSpec("early", 1)), categories=(EARLY, REGULAR))
 
 
-def order(partition, event, tickets, shown_minor, code=None):
+def place_order(partition, event, tickets, shown_minor, code=None):
     """Register from a page that showed the total `shown_minor`, and return the judgement."""
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
     keys = tuple(ticket.category for ticket in tickets)
@@ -66,7 +66,7 @@ def test_sold_out_price_step_refuses_instead_of_waitlisting():
     """The slower of two buyers is refused, so that the page can ask again."""
     partition = under_rules()
     event = partition.create(replace(STEPS, waitlist=Waitlist(5)))
-    decisions = [order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
+    decisions = [place_order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
     assert [decision.refusal for decision in decisions] == [None, Refusal.PRICE_REFUSED]
 
 
@@ -98,7 +98,7 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
     event, (code,) = partition.create(spec), spec.access_codes
     for _ in range(8):
         partition.later(1)
-        state = partition.of(event)
+        state = partition.state_of(event)
         left = None if code.uses is None else code.uses - times_used(state.code_uses, code.hash)
         applied = AppliedCode(code, left) if left != 0 and rng.random() < 0.6 else None
         wanted = [
@@ -115,12 +115,12 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
             for key, ticket in zip(quoted.seats, wanted, strict=True)
         ]
         name = applied and code.hash
-        too_low = order(partition, event, tickets, quoted.total_minor - 1, name).decision
+        too_low = place_order(partition, event, tickets, quoted.total_minor - 1, name).decision
         assert too_low.refusal is Refusal.PRICE_REFUSED
-        decision = order(partition, event, tickets, quoted.total_minor, name).decision
+        decision = place_order(partition, event, tickets, quoted.total_minor, name).decision
         assert decision.refusal is None, decision.detail
         registration = partition.registration(decision.subject)
         assert registration.total_minor() == quoted.total_minor
         assert sorted(
-            (seat.category, seat.price_minor) for seat in registration.seats if seat.has_place
+            (ticket.category, ticket.price_minor) for ticket in registration.seats if ticket.has_place
         ) == sorted((line.category.key, line.price_minor) for line in quoted.lines if not line.waits)

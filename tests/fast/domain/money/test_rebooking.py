@@ -6,7 +6,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
-from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.conference import by_contact, registration_after
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
@@ -73,7 +73,7 @@ class Series:
             old.person, sealed("cmd_new"), ("std",) * len(old.tickets()), 1,
             addons=addons or UNSET, booking="bok_1", order=order_of(old),
         )  # fmt: skip
-        self.new = of_decision(self.partition.ask(command, self.second)).id
+        self.new = registration_after(self.partition.ask(command, self.second)).id
         return self.submit(
             ask.LeaveOccurrence(old.id, old.person, self.new, self.seats(self.old)), **envelope
         )
@@ -203,7 +203,7 @@ def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end)
         assert series.submit(ask.ExpireHold(series.new, 1)).facts
     else:
         series.partition.ask(ask.CancelEvent(), series.second)
-    is_confirmed = of_decision(series.join()).status is RegistrationStatus.CONFIRMED
+    is_confirmed = registration_after(series.join()).status is RegistrationStatus.CONFIRMED
     assert (series.statement(series.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
 
 

@@ -9,17 +9,17 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import TRANSFER, by_contact, conference, of_decision
+from tests.support.domain.conference import TRANSFER, by_contact, conference, registration_after
 from tests.support.domain.partition import Partition, under_rules
 from tests.support.domain.refunds import (
     DAY_S,
     LATER,
     PAY,
-    automatic,
-    bought,
+    automatic_refunds,
+    buy_online,
     days_before,
     paid_conference,
-    recorded,
+    record_online_payment,
     statement,
 )
 from veltrix.domain import commands as ask
@@ -45,9 +45,9 @@ def partition():
 @pytest.mark.parametrize(("days", "expected_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
 def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, days, expected_minor):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, days)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == expected_minor
     assert after.kept_minor() == 30_000 - expected_minor
     assert after.payment_state() is (PaymentState.REFUND_OWED if expected_minor else PaymentState.PAID)
@@ -55,19 +55,19 @@ def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, 
 
 def test_cancelling_one_of_two_tickets_leaves_the_other_paid(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     days_before(partition, event, 10)
-    after = of_decision(
+    after = registration_after(
         by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
     )
     assert (after.total_minor(), after.payment.paid_minor) == (45_000, 60_000)
-    refunded = recorded(partition, after, -15_000)
+    refunded = record_online_payment(partition, after, -15_000)
     assert refunded.payment_state() is PaymentState.PAID
 
 
 def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     spec = partition.event(event).spec
     for number, (changes, expected_minor) in enumerate(
         [
@@ -77,22 +77,22 @@ def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: 
         ]
     ):
         other = partition.create(replace(spec, slug=f"again-{number}"))
-        registration = bought(partition, other)
+        registration = buy_online(partition, other)
         partition.ask(ask.ChangeEvent(replace(partition.event(other).spec, **changes), 2), other)
         now_ms = partition.now_ms
         days_before(partition, other, 10)
-        after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+        after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
         assert after.payment.paid_minor - after.total_minor() == expected_minor
         partition.now_ms = now_ms
 
 
 def test_organizer_decides_the_refund_if_there_are_no_terms(partition: Partition):
     event = paid_conference(partition, refund_steps=())
-    registration = bought(partition, event)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    registration = buy_online(partition, event)
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.seats[0].kept_minor is UNSET
-    registration = bought(partition, event)
-    after = of_decision(partition.ask(ask.Cancel(registration.id), event))
+    registration = buy_online(partition, event)
+    after = registration_after(partition.ask(ask.Cancel(registration.id), event))
     assert after.seats[0].kept_minor is UNSET
     assert (
         partition.ask(ask.ReturnMoney(registration.id), event).facts[0].registration.seats[0].kept_minor == 0
@@ -102,23 +102,23 @@ def test_organizer_decides_the_refund_if_there_are_no_terms(partition: Partition
 
 def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition: Partition):
     event = paid_conference(partition, refund_steps=())
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     keep = ask.ReturnMoney(registration.id, keep=True)
     assert partition.ask(keep, event).facts == [], "the ticket is still active"
     partition.ask(ask.Cancel(registration.id), event)
-    after = recorded(partition, registration, -20_000)
+    after = record_online_payment(partition, registration, -20_000)
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         10_000,
     )
     kept = partition.ask(keep, event)
-    after = of_decision(kept)
+    after = registration_after(kept)
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
     assert [addressee.kind for addressee in addressees(kept.facts[0])] == [NoticeKind.MONEY_KEPT]
     assert partition.ask(keep, event).facts == []
     promised = paid_conference(partition, slug="promised")
-    registration = bought(partition, promised)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    registration = buy_online(partition, promised)
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         0,
@@ -128,15 +128,15 @@ def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition:
 
 def test_cancelling_an_unpaid_ticket_costs_no_fee(partition: Partition):
     event = paid_conference(partition, payment=PaymentTerms(at_door=True))
-    registration = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+    registration = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     days_before(partition, event, 2)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.total_minor() == 0
 
 
 def test_rescheduling_grants_a_full_refund_only_to_earlier_buyers(partition: Partition):
     event = paid_conference(partition, refund_steps=(), returning=False)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     assert (
         by_contact(partition, registration, ask.Cancel(registration.id)).decision.refusal
         is Refusal.ORGANIZER_MUST_CHANGE
@@ -146,34 +146,34 @@ def test_rescheduling_grants_a_full_refund_only_to_earlier_buyers(partition: Par
     spec = replace(partition.event(event).spec, full_refund=FullRefund(until_ms))
     partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
     partition.later(1)
-    newcomer = bought(partition, event)
+    newcomer = buy_online(partition, event)
     refused = by_contact(partition, newcomer, ask.Cancel(newcomer.id))
     assert refused.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
 def test_cancelled_event_can_be_refunded_in_full(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     partition.ask(ask.CancelEvent(), event)
-    after = of_decision(partition.ask(ask.ReturnMoney(registration.id), event))
+    after = registration_after(partition.ask(ask.ReturnMoney(registration.id), event))
     assert after.payment_state() is PaymentState.REFUND_OWED
-    assert recorded(partition, after, -30_000).payment_state() is None
+    assert record_online_payment(partition, after, -30_000).payment_state() is None
 
 
 def test_refund_beyond_the_terms_leaves_nothing_due(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, 2)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
-    assert recorded(partition, after, -10_000).payment_state() is PaymentState.PAID
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    assert record_online_payment(partition, after, -10_000).payment_state() is PaymentState.PAID
 
 
 def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    registration = buy_online(partition, event)
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     body = ask.RecordPayment(registration.id, registration.person, -30_000, PAY, MoneySource.PROVIDER)
     refunded = partition.ask(body, event, actor=Actor.SYSTEM)
     assert refunded.facts[0].reason == REFUND
@@ -192,18 +192,18 @@ def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition
 def test_part_of_the_refunded_amount_can_fail(partition: Partition):
     """The old form of the command does not identify a refund, and old rules merged refunds."""
     event = paid_conference(partition)
-    registration = bought(partition, event)
-    recorded(partition, registration, -10_000)
-    recorded(partition, registration, -20_000)
-    after = recorded(partition, registration, 10_000, refund_failed=True)
+    registration = buy_online(partition, event)
+    record_online_payment(partition, registration, -10_000)
+    record_online_payment(partition, registration, -20_000)
+    after = record_online_payment(partition, registration, 10_000, refund_failed=True)
     assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (20_000, 10_000)
-    after = recorded(partition, registration, 5_000, refund_failed=True)
+    after = record_online_payment(partition, registration, 5_000, refund_failed=True)
     assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (15_000, 15_000)
 
 
 def test_transferred_ticket_keeps_its_payer_and_refund_terms(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     body = ask.Transfer(registration.id, "another", registration.box, registration.seats[0].number)
     received = partition.ask(body, event).facts[1].registration
     assert [line.by_previous_holder for line in statement(partition, received).payments] == [True]
@@ -234,7 +234,7 @@ def test_invalid_refund_steps_are_rejected(steps):
 
 def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmation(partition: Partition):
     event = paid_conference(partition)
-    held = of_decision(partition.register(event, "std"))
+    held = registration_after(partition.register(event, "std"))
     partition.ask(ask.CancelEvent(), event)
     body = ask.RecordPayment(held.id, held.person, held.total_minor(), PAY, MoneySource.PROVIDER)
     judgement = partition.ask(body, event, actor=Actor.SYSTEM)
@@ -243,7 +243,7 @@ def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmatio
 
 def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, 10)
     by_contact(partition, registration, ask.Cancel(registration.id))
     mistake = ask.ReversePayment(registration.id, registration.person, 30_000, MoneySource.BY_HAND)
@@ -252,7 +252,7 @@ def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     partition.ask(ask.CancelEvent(), event)
     facts = partition.ask(ask.SettleAccount(registration.id), event).facts
     assert [charge.amount_minor for fact in facts for charge in fact.charges] == [-15_000]
-    recorded(partition, registration, 1_000, LATER)
+    record_online_payment(partition, registration, 1_000, LATER)
     assert statement(partition, registration).owed_minor == 1_000
 
 
@@ -260,7 +260,7 @@ def test_full_refund_after_rescheduling_cannot_be_kept():
     """A ticket that was cancelled before the rescheduling has no such claim."""
     partition = under_rules()
     event = paid_conference(partition, refund_steps=())
-    registration, cancelled_earlier = bought(partition, event), bought(partition, event)
+    registration, cancelled_earlier = buy_online(partition, event), buy_online(partition, event)
     partition.ask(ask.Cancel(cancelled_earlier.id), event)
     partition.later(60)
     spec = replace(partition.event(event).spec, full_refund=FullRefund(partition.now_ms + 14 * DAY_S * 1000))
@@ -276,8 +276,8 @@ def test_full_refund_after_rescheduling_cannot_be_kept():
 
 
 def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
-    registration = bought(partition, paid_conference(partition))
-    after = recorded(partition, registration, 1_000)
+    registration = buy_online(partition, paid_conference(partition))
+    after = record_online_payment(partition, registration, 1_000)
     event = partition.event(registration.event)
     assert statement(partition, after).owed_minor == 1_000
     assert statement_of(event, if_decided(event, after, percent=15)).owed_minor == 5_500
@@ -287,17 +287,17 @@ def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
 def test_rules_11_owe_the_promised_remainder_after_a_partial_refund(days, owed_minor):
     partition = under_rules(11)
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, days)
     partition.ask(ask.CancelEvent(), event)
-    after = recorded(partition, registration, -10_000)
+    after = record_online_payment(partition, registration, -10_000)
     assert after.payment.paid_minor - after.total_minor() == owed_minor
 
 
-def of_cancelled_event(partition, days):
+def buy_then_cancel_event(partition, days):
     """Buy a ticket, cancel the event `days` before its start and return the registration."""
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, days)
     partition.ask(ask.CancelEvent(), event)
     return registration
@@ -307,7 +307,7 @@ def of_cancelled_event(partition, days):
 def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee_minor):
     """The remainder is not a fee while the terms promise more, so a later bulk refund includes it."""
     partition = under_rules()
-    after = recorded(partition, of_cancelled_event(partition, days), -10_000)
+    after = record_online_payment(partition, buy_then_cancel_event(partition, days), -10_000)
     balance = statement(partition, after)
     assert (balance.owed_minor, balance.due_minor, after.kept_minor()) == (0, 0, fee_minor)
     partition.ask(ask.ReturnMoney(after.id), after.event)
@@ -320,11 +320,11 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
 def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_minor):
     """The remainder becomes a fee once the promised amount is reached."""
     partition = under_rules()
-    registration, owed_minor = of_cancelled_event(partition, days), 0
+    registration, owed_minor = buy_then_cancel_event(partition, days), 0
     event = partition.event(registration.event)
     for part_minor, fee_minor in zip((12_000, 12_000, 6_000), fees_minor, strict=True):
         assert granted_refund_minor(event, registration, 40) == part_minor
-        registration = of_decision(partition.ask(ask.ReturnMoney(registration.id, 40), event.id))
+        registration = registration_after(partition.ask(ask.ReturnMoney(registration.id, 40), event.id))
         owed_minor += part_minor
         assert statement(partition, registration).owed_minor == owed_minor
         assert registration.kept_minor() == fee_minor
@@ -347,10 +347,10 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
     """Money that is not a fee can still be refunded. Rules 11 decide per ticket."""
     partition = under_rules(rules)
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "student")
+    registration = buy_online(partition, event, "std", "student")
     days_before(partition, event, days)
     partition.ask(ask.CancelEvent(), event)
-    after = recorded(partition, registration, -refunded_minor)
+    after = record_online_payment(partition, registration, -refunded_minor)
     assert (after.kept_minor(), statement(partition, after).owed_minor) == (fee_minor, 0)
     partition.ask(ask.ReturnMoney(after.id), event)
     assert statement(partition, after).owed_minor == 40_000 - refunded_minor - fee_minor
@@ -359,7 +359,7 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
 def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
     """Logs written under rules 11 must replay unchanged."""
     partition = under_rules(11)
-    registration = of_cancelled_event(partition, 2)
+    registration = buy_then_cancel_event(partition, 2)
     partition.ask(ask.ReturnMoney(registration.id, 25), registration.event)
     assert statement(partition, registration).owed_minor == 30_000
 
@@ -367,23 +367,23 @@ def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
 def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
     partition = under_rules()
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, 2)
     partition.ask(ask.CancelEvent(), event)
-    after = recorded(partition, registration, -10_000, accept_less=True)
+    after = record_online_payment(partition, registration, -10_000, accept_less=True)
     assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
 
 def test_reversing_and_re_recording_a_payment_preserves_the_fee():
     partition = under_rules()
     event = paid_conference(partition)
-    registration = of_decision(partition.register(event, "std"))
+    registration = registration_after(partition.register(event, "std"))
     body = ask.RecordPayment(registration.id, registration.person, 30_000, source=MoneySource.BY_HAND)
     partition.ask(body, event)
     days_before(partition, event, 8)
-    before = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    before = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
     partition.ask(replace(body, amount_minor=-30_000, mistaken=True), event)
-    after = of_decision(partition.ask(body, event))
+    after = registration_after(partition.ask(body, event))
     assert (after.kept_minor(), after.total_minor()) == (before.kept_minor(), 15_000)
 
 
@@ -395,11 +395,13 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
 ):
     partition = under_rules()
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     days_before(partition, event, days)
-    after = of_decision(partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event))
-    assert automatic(partition, after) == [expected_minor, 0]
-    after = recorded(partition, after, -expected_minor)
+    after = registration_after(
+        partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+    )
+    assert automatic_refunds(partition, after) == [expected_minor, 0]
+    after = record_online_payment(partition, after, -expected_minor)
     assert (statement(partition, after).owed_minor, statement(partition, after).undecided_minor) == (
         0,
         left_minor,
@@ -410,12 +412,13 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
 def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     partition = under_rules()
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     for days, seat in zip((8, 2), registration.seats, strict=True):
         days_before(partition, event, days)
         partition.ask(ask.Cancel(registration.id, seat.number), event)
     assert (
-        of_decision(partition.ask(ask.ReturnMoney(registration.id, keep=True), event)).kept_minor() == 45_000
+        registration_after(partition.ask(ask.ReturnMoney(registration.id, keep=True), event)).kept_minor()
+        == 45_000
     )
 
 
@@ -425,7 +428,7 @@ def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, perc
     """An automatic online refund has its own mail when it is sent."""
     partition = under_rules()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
-    registration = of_decision(partition.register(event, "std"))
+    registration = registration_after(partition.register(event, "std"))
     partition.ask(ask.RecordPayment(registration.id, registration.person, 30_000, source=source), event)
     if percent is UNSET:
         partition.ask(ask.CancelEvent(), event)
@@ -446,25 +449,30 @@ def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, perc
 def test_two_payments_share_a_refund(partition: Partition, order):
     """Each payment's share stays the same, whichever is refunded first."""
     event = paid_conference(partition)
-    registration = recorded(partition, of_decision(partition.register(event, "std")), 20_000)
-    registration = recorded(partition, registration, 10_000, LATER)
+    registration = record_online_payment(
+        partition, registration_after(partition.register(event, "std")), 20_000
+    )
+    registration = record_online_payment(partition, registration, 10_000, LATER)
     days_before(partition, event, 8)
     by_contact(partition, registration, ask.Cancel(registration.id))
     owed = [10_000, 5_000]
     for index in order:
-        assert automatic(partition, registration) == owed
-        registration, owed[index] = recorded(partition, registration, -owed[index], (PAY, LATER)[index]), 0
+        assert automatic_refunds(partition, registration) == owed
+        registration, owed[index] = (
+            record_online_payment(partition, registration, -owed[index], (PAY, LATER)[index]),
+            0,
+        )
     assert registration.payment_state() is PaymentState.PAID
 
 
 @pytest.mark.parametrize("days", [31, 8, 2])
 def test_cancellation_preview_matches_the_result(partition: Partition, days):
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     days_before(partition, event, days)
     number = registration.seats[1].number
     preview = if_cancelled(partition.event(event), registration, {number}, partition.now_ms)
-    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id, number)))
+    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id, number)))
     assert preview.account == after.account != registration.account
 
 
@@ -481,7 +489,7 @@ def test_cancellation_preview_matches_the_result(partition: Partition, days):
 def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, days, owed_undecided_fee):
     """The difference is treated like a cancelled ticket."""
     event = paid_conference(partition, **terms)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, days)
     by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
     sums = statement(partition, registration)
@@ -493,7 +501,7 @@ def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, 
 def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partition):
     """Half of the price is retained, in one step or in two."""
     event = paid_conference(partition)
-    registration = bought(partition, event)
+    registration = buy_online(partition, event)
     days_before(partition, event, 8)
     by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
     by_contact(partition, registration, ask.Cancel(registration.id))
@@ -502,7 +510,7 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
 
 def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
     ids, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
     assert partition.ask(ask.BeginRefund(*ids, "first", *money, (PAY,)), event).decision.refusal is None
@@ -516,7 +524,7 @@ def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Part
 
 def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Partition):
     event = paid_conference(partition)
-    registration = bought(partition, event, "std", "std")
+    registration = buy_online(partition, event, "std", "std")
     first, second = (seat.number for seat in registration.seats)
     by_contact(partition, registration, ask.Cancel(registration.id, second))
     ids, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)

@@ -36,13 +36,13 @@ SPEC = event_spec(
     payment=PaymentTerms(True, BankTransfer("Club", "DE89370400440532013000", 14), OnlinePayment()),
     unpaid_limit=UnpaidLimit(30, 6),
 )
-MAILBOX, NETWORK, NETWORK_BRIEFLY = 6, 12, 20
+MAILBOX_LIMIT, NETWORK_LIMIT, NETWORK_PROVISIONAL_LIMIT = 6, 12, 20
 
 
-def recounted(partition, event) -> Counter[str]:
+def count_unpaid(partition, event) -> Counter[str]:
     """Count the unpaid tickets of each origin independently of the rules' own counters."""
     counts = Counter[str]()
-    for order in partition.of(event).registrations.values():
+    for order in partition.state_of(event).registrations.values():
         if order.origin is not UNSET and order.status in ACTIVE:
             priced = sum(seat.price_minor > 0 for seat in order.tickets())
             unpaid = max(0, priced - order.spendable_minor() // PRICE)
@@ -51,9 +51,9 @@ def recounted(partition, event) -> Counter[str]:
     return +counts
 
 
-def change(rng, partition, event, origin):
+def apply_random_change(rng, partition, event, origin):
     """Pay, confirm by mail, cancel, move, transfer or expire a random order."""
-    orders = [order for order in partition.of(event).registrations.values() if order.status in ACTIVE]
+    orders = [order for order in partition.state_of(event).registrations.values() if order.status in ACTIVE]
     if not orders:
         return
     order = rng.choice(orders)
@@ -80,14 +80,16 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
     for _ in range(200):
         origin = Origin(f"network {rng.randrange(3)}", f"mailbox {rng.randrange(8)}")
         if rng.random() < 0.5:
-            change(rng, partition, event, origin)
+            apply_random_change(rng, partition, event, origin)
         else:
             tickets = rng.choices(["std", "free"], [4, 1], k=rng.randint(1, 4))
-            method, before = rng.choice(list(PaymentMethod)), recounted(partition, event)
+            method, before = rng.choice(list(PaymentMethod)), count_unpaid(partition, event)
             has_mail, priced_count = rng.random() < 0.8, tickets.count("std")
-            network_limit = NETWORK_BRIEFLY if has_mail or method is PaymentMethod.ONLINE else NETWORK
+            network_limit = (
+                NETWORK_PROVISIONAL_LIMIT if has_mail or method is PaymentMethod.ONLINE else NETWORK_LIMIT
+            )
             fits = not priced_count or (
-                before[origin.mailbox] + priced_count <= MAILBOX
+                before[origin.mailbox] + priced_count <= MAILBOX_LIMIT
                 and before[origin.network] + priced_count <= network_limit
             )
             decision = partition.register(
@@ -101,17 +103,18 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
             refusals += decision.refusal in UNPAID_REFUSALS
             if priced_count and decision.refusal is None:
                 order = partition.registration(decision.subject)
-                is_beyond = before[origin.network] + priced_count > NETWORK
+                is_beyond = before[origin.network] + priced_count > NETWORK_LIMIT
                 assert bool(order.origin.provisional) == is_beyond
                 if is_beyond and order.status is not RegistrationStatus.WAITLISTED:
                     assert order.hold_deadline_ms <= partition.now_ms + limits.PROVISIONAL_HOLD_S * 1000
-        counts, state = recounted(partition, event), partition.of(event)
+        counts, state = count_unpaid(partition, event), partition.state_of(event)
         assert dict(state.unpaid) == counts
         assert state.counters.unpaid_tickets == sum(
             count for key, count in counts.items() if "mailbox" in key
         )
         assert all(
-            count <= (MAILBOX if "mailbox" in key else NETWORK_BRIEFLY) for key, count in counts.items()
+            count <= (MAILBOX_LIMIT if "mailbox" in key else NETWORK_PROVISIONAL_LIMIT)
+            for key, count in counts.items()
         )
     assert refusals
 

@@ -14,8 +14,8 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from tests.support.house import quick, until
-from tests.support.load.browsers import a_shop
+from tests.support.load.browsers import served_shop
+from tests.support.platform import quick, until
 from tests.support.serving import served_app
 from veltrix.lab.browsers import crowd, visit
 from veltrix.lab.browsers.browser import Browser, Step
@@ -33,7 +33,7 @@ def breaches(report):
     return {finding.check: finding.examples[0] for finding in report.orders.findings if finding.breaches}
 
 
-def sold_out(report):
+def sold_out_count(report):
     """Return how many visitors saw "sold out", before or after ordering."""
     return report.results[Result.SOLD_OUT] + report.results[Result.TOO_LATE]
 
@@ -49,11 +49,11 @@ def no_pauses(monkeypatch):
     [(Payment.FREE, Result.TICKET), (Payment.DOOR, Result.TICKET), (Payment.TRANSFER, Result.UNPAID)],
 )
 async def test_report_matches_the_ledger_and_counts_every_request(payment, result):
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         report = await shop.browse(9, payment=payment, waitlist=2, reloads=0.5)
     assert breaches(report) == {}
-    assert (report.results[result], report.results[Result.WAITLIST], sold_out(report)) == (3, 2, 4)
-    assert sum(tally.requests for tally in report.traffic.values()) == len(shop.seen)
+    assert (report.results[result], report.results[Result.WAITLIST], sold_out_count(report)) == (3, 2, 4)
+    assert sum(tally.requests for tally in report.traffic.values()) == len(shop.requests)
     assert (Step.DETAILS in report.traffic) is (payment is not Payment.FREE)
     console = Console(file=io.StringIO(), width=80)
     print_tables(report, console)
@@ -75,7 +75,7 @@ async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
         await load_files(browser, step, addresses)
 
     monkeypatch.setattr(Browser, "load_files", record)
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         report = await shop.browse(1)
     (person,) = report.visits
     assert person.decided_ns <= person.seen_ns <= requested_ns[Step.OWN_FILES]
@@ -83,7 +83,7 @@ async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
 
 
 async def test_visitors_spread_over_events_ticket_types_and_time():
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         report = await shop.browse(
             16, events=2, over_s=0.2, pools=2, capacity=10, mix=Mix(), payment=Payment.DOOR
         )
@@ -105,24 +105,25 @@ async def test_required_questions_are_answered():
         {"key": "side", "kind": "choice", "label": "Side", "required": True, "choices": few_choices},
         {"key": "rules", "kind": "boolean", "label": "Rules", "required": True},
     ]  # fmt: skip
-    async with a_shop() as shop:
-        report = await shop.browse(2, await shop.house.open_event(**FREE, form={"questions": questions}))
+    async with served_shop() as shop:
+        report = await shop.browse(2, await shop.platform.open_event(**FREE, form={"questions": questions}))
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 2})
 
 
 async def test_visitors_use_distinct_networks_cache_assets_and_reload_conditionally():
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         report = await shop.browse(4, capacity=0, reloads=1.0)
     assert (breaches(report), report.results) == ({}, {Result.SOLD_OUT: 4})
     networks = [
-        request.headers.get("x-forwarded-for", request.address).rpartition(".")[0] for request in shop.seen
+        request.headers.get("x-forwarded-for", request.address).rpartition(".")[0]
+        for request in shop.requests
     ]
     assert len(set(networks)) == 4
     assert set(
-        Counter(request.path for request in shop.seen if request.path.startswith("/assets/")).values()
+        Counter(request.path for request in shop.requests if request.path.startswith("/assets/")).values()
     ) == {4}
     assert (
-        sum("if-none-match" in request.headers for request in shop.seen)
+        sum("if-none-match" in request.headers for request in shop.requests)
         == report.traffic[Step.RELOAD].requests
         == 8
     )
@@ -130,7 +131,7 @@ async def test_visitors_use_distinct_networks_cache_assets_and_reload_conditiona
 
 async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
     has_authorization = set()
-    async with a_shop() as shop:
+    async with served_shop() as shop:
 
         async def proxy(scope, receive, send):
             has_authorization.add(b"authorization" in dict(scope["headers"]))
@@ -145,24 +146,24 @@ async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
 async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monkeypatch, reloads):
     monkeypatch.setattr(visit, "_SEATS_OFTEN_S", 0.01)
     monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: seconds)
-    async with a_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
-        event = await shop.house.open_event(**FREE)
-        await shop.house.pause()
+    async with served_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+        event = await shop.platform.open_event(**FREE)
+        await shop.platform.pause()
         browsing = asyncio.create_task(shop.browse(4, event, reloads=reloads))
-        await until(lambda: any(request.path == f"/seats/{event}" for request in shop.seen))
-        await until(lambda: sum(request.path.endswith("/stream") for request in shop.seen) == 4 * reloads)
-        await shop.house.decide()
+        await until(lambda: any(request.path == f"/seats/{event}" for request in shop.requests))
+        await until(lambda: sum(request.path.endswith("/stream") for request in shop.requests) == 4 * reloads)
+        await shop.platform.decide()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
 
 
 async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
-    async with a_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+    async with served_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event, full = [
-            await shop.house.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
+            await shop.platform.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
             for seats in (1, 0)
         ]
-        page = (await shop.house.public.get(f"/e/{full}")).content
+        page = (await shop.platform.public.get(f"/e/{full}")).content
         pages = Counter()
 
         def sold_out_after_order(request):
@@ -170,19 +171,19 @@ async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decisio
             pages[person] += request.path.startswith("/e/")
             return (200, page) if request.path.startswith("/e/") and pages[person] > 2 else None
 
-        shop.instead = sold_out_after_order
-        await shop.house.pause()
+        shop.intercept = sold_out_after_order
+        await shop.platform.pause()
         browsing = asyncio.create_task(shop.browse(2, event, reloads=1.0))
-        await until(lambda: sum(request.path.startswith("/d/") for request in shop.seen) >= 2)
-        await shop.house.decide()
+        await until(lambda: sum(request.path.startswith("/d/") for request in shop.requests) >= 2)
+        await shop.platform.decide()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
 
 
 async def test_busy_page_is_reloaded_until_it_succeeds():
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         busy = iter([(503, b"Busy", (b"refresh", b"0"))] * 2)
-        shop.instead = lambda request: next(busy, None)
+        shop.intercept = lambda request: next(busy, None)
         report = await shop.browse(1)
     assert (breaches(report), report.results, report.traffic[Step.BUSY].requests) == (
         {},
@@ -192,15 +193,15 @@ async def test_busy_page_is_reloaded_until_it_succeeds():
 
 
 async def test_order_is_retried_with_the_same_idempotency_key_after_502(no_pauses):
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         failures = iter([(502, b"Bad gateway")] * 2)
-        shop.instead = lambda request: next(failures, None) if request.method == "POST" else None
+        shop.intercept = lambda request: next(failures, None) if request.method == "POST" else None
         report = await shop.browse(1)
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1})
     assert list(
         Counter(
             request.headers["idempotency-key"]
-            for request in shop.seen
+            for request in shop.requests
             if request.body or request.method == "POST"
         ).values()
     ) == [3]
@@ -211,8 +212,8 @@ async def test_order_is_retried_with_the_same_idempotency_key_after_502(no_pause
     [("/e/", "event page: 503"), ("/assets/kit.css", "kit.css: 503"), ("/r/r1", "own page: 503")],
 )
 async def test_an_error_page_fails_the_run(path, message):
-    async with a_shop() as shop:
-        shop.instead = lambda request: (503, b"") if request.path.startswith(path) else None
+    async with served_shop() as shop:
+        shop.intercept = lambda request: (503, b"") if request.path.startswith(path) else None
         report = await shop.browse(2)
     assert str(report.verdict) == "VERDICT FAIL: error pages (2)"
     assert message in breaches(report)["error pages"]
@@ -224,7 +225,7 @@ async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout()
         while (await receive())["type"] != "http.disconnect":
             pass
 
-    async with a_shop() as shop, served_app(silent) as url:
+    async with served_shop() as shop, served_app(silent) as url:
         report = await shop.browse(2, proxy=url, timeout_s=1.5, patience_s=60)
     assert breaches(report) == {"unanswered": "no answer in 1.5 s (x2)"}
 
@@ -237,25 +238,25 @@ async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout()
     ],
 )  # fmt: skip
 async def test_order_page_with_wrong_status_or_person_fails_the_run(old, new, check, message):
-    async with a_shop() as shop:
-        shop.bend = lambda body: body.replace(old, new)
+    async with served_shop() as shop:
+        shop.rewrite_body = lambda body: body.replace(old, new)
         report = await shop.browse(2, capacity=1, waitlist=1)
     assert message in breaches(report)[check]
 
 
 async def test_sold_out_with_free_seats_fails_the_run():
     """The server returns another event's page, as a faulty cache might."""
-    async with a_shop() as shop:
-        full = await shop.house.open_event(**FREE, pools=[{"key": "main", "capacity": 0}])
-        page = (await shop.house.public.get(f"/e/{full}")).content
-        shop.instead = lambda request: (200, page) if request.path.startswith("/e/") else None
+    async with served_shop() as shop:
+        full = await shop.platform.open_event(**FREE, pools=[{"key": "main", "capacity": 0}])
+        page = (await shop.platform.public.get(f"/e/{full}")).content
+        shop.intercept = lambda request: (200, page) if request.path.startswith("/e/") else None
         report = await shop.browse(2)
     assert breaches(report) == {"untrue": "the page said “sold out” while there was room (x2)"}
 
 
 async def test_people_beyond_the_open_file_limit_wait_for_a_connection(monkeypatch):
     monkeypatch.setattr(crowd, "raise_file_limit", lambda: 166)
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         report = await shop.browse(5)
     assert str(report.verdict) == "VERDICT PASS (reduced: 2 at a time, open-file limit)"
     assert report.results.total() == 5
@@ -263,7 +264,7 @@ async def test_people_beyond_the_open_file_limit_wait_for_a_connection(monkeypat
 
 async def test_online_payments_need_test_mode():
     """A load test never touches an organizer's account, and never reaches a real provider."""
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         with pytest.raises(ClientError, match="test mode"):
             await shop.browse(1, payment=Payment.ONLINE)
 
@@ -277,10 +278,10 @@ def test_invalid_option_raises_an_error_that_names_it(invalid_option):
 
 
 async def test_load_test_event_is_unlisted_and_other_settings_are_kept():
-    async with a_shop() as shop:
-        await shop.house.open_event()
-        await shop.house.organizer.put("/v1/website", json={"sites": ["https://example.org"]})
+    async with served_shop() as shop:
+        await shop.platform.open_event()
+        await shop.platform.organizer.put("/v1/website", json={"sites": ["https://example.org"]})
         await shop.browse(1)
-        website = (await shop.house.organizer.get("/v1/website")).json()
+        website = (await shop.platform.organizer.get("/v1/website")).json()
         assert (website["sites"], len(website["unlisted"])) == (["https://example.org"], 1)
-        assert "A load test" not in (await shop.house.public.get("/e/acme")).text
+        assert "A load test" not in (await shop.platform.public.get("/e/acme")).text

@@ -31,7 +31,7 @@ from veltrix.lab.invariants.history import (
 )
 from veltrix.lab.invariants.model import differences_from_model
 
-TERMS = EventRules(
+EVENT_RULES = EventRules(
     "evt_1",
     {"house": 1_000, "students": 1},
     {"standard": ("house",), "student": ("house", "students")},
@@ -41,13 +41,15 @@ TERMS = EventRules(
 )
 
 
-class Book:
+class HistoryBuilder:
     """A builder for a history in which each request is answered before the next is sent."""
 
     def __init__(self) -> None:
         self.attempts: list[Attempt] = []
 
-    def ask(self, who: str, category: str, status: str, kind: Kind = Kind.REGISTER, **changes) -> Attempt:
+    def add_request(
+        self, person: str, category: str, status: str, kind: Kind = Kind.REGISTER, **changes
+    ) -> Attempt:
         """Add a request that is answered immediately, at the next log offset."""
         offset = len(self.attempts) + 1
         seats = (ObservedTicket(offset, category),) if kind is Kind.REGISTER else ()
@@ -56,14 +58,14 @@ class Book:
             person=offset,
             kind=kind,
             key=f"key {offset}",
-            email=f"{who}@example.org",
-            name=who,
+            email=f"{person}@example.org",
+            name=person,
             categories=(category,),
             sent_ns=offset * 10,
             received_ns=offset * 10 + 5,
             outcome=Outcome.ACCEPTED,
-            answer=Answer(0, offset, f"reg_{who}", status, f"0.{offset}", seats),
-            target=f"reg_{who}" if kind is Kind.CANCEL else "",
+            answer=Answer(0, offset, f"reg_{person}", status, f"0.{offset}", seats),
+            target=f"reg_{person}" if kind is Kind.CANCEL else "",
         )
         for name, value in changes.items():
             setattr(attempt, name, value)
@@ -84,108 +86,108 @@ class Book:
             for attempt in self.attempts
             if attempt.kind is Kind.REGISTER and attempt.answer is not None
         ]
-        return History(TERMS, tuple(self.attempts), tuple(rows))
+        return History(EVENT_RULES, tuple(self.attempts), tuple(rows))
 
 
-def offers(waiting: int) -> tuple[Book, dict[str, str]]:
+def promotion_scenario(waiting: int) -> tuple[HistoryBuilder, dict[str, str]]:
     """Return a builder in which one cancellation promotes `waiting` people, and their final statuses."""
-    builder = Book()
-    builder.ask("first", "student", "confirmed")
-    builder.ask("second", "student", "waitlisted")
+    builder = HistoryBuilder()
+    builder.add_request("first", "student", "confirmed")
+    builder.add_request("second", "student", "waitlisted")
     names = [f"p{number}" for number in range(waiting - 1)]
     for name in names:
-        builder.ask(name, "standard", "waitlisted")
-    builder.ask("first", "student", "cancelled", Kind.CANCEL)
+        builder.add_request(name, "standard", "waitlisted")
+    builder.add_request("first", "student", "cancelled", Kind.CANCEL)
     return builder, {"first": "cancelled", "second": "confirmed", **dict.fromkeys(names, "confirmed")}
 
 
-def found(breaches: Iterator[str]) -> list[str]:
+def collect(breaches: Iterator[str]) -> list[str]:
     return list(breaches)
 
 
 def test_missing_waitlist_promotion_is_reported():
-    builder, statuses = offers(limits.PROMOTIONS_PER_DECISION)
-    assert found(differences_from_model(builder.history(statuses))) == []
+    builder, statuses = promotion_scenario(limits.PROMOTIONS_PER_DECISION)
+    assert collect(differences_from_model(builder.history(statuses))) == []
     (breach,) = differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))
     assert "reg_p3" in breach
 
 
 def test_promotions_spanning_several_decisions_are_not_checked():
     """Promotion then continues with an internal command that no client can observe."""
-    builder, statuses = offers(limits.PROMOTIONS_PER_DECISION + 1)
-    assert found(differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))) == []
+    builder, statuses = promotion_scenario(limits.PROMOTIONS_PER_DECISION + 1)
+    assert collect(differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))) == []
 
 
 def test_where_short_rule_waitlists_only_people_who_need_a_full_pool():
-    builder = Book()
-    builder.ask("first", "student", "confirmed")
-    builder.ask("second", "student", "waitlisted")
-    builder.ask("third", "standard", "confirmed")
+    builder = HistoryBuilder()
+    builder.add_request("first", "student", "confirmed")
+    builder.add_request("second", "student", "waitlisted")
+    builder.add_request("third", "standard", "confirmed")
     history = builder.history({})
     [breach] = differences_from_model(history)
     assert "third@example.org: told seated; in order of arrival it is waitlisted" in breach
-    terms = replace(TERMS, where_short=True)
+    terms = replace(EVENT_RULES, where_short=True)
     assert list(differences_from_model(replace(history, rules=terms))) == []
 
 
 def test_refused_cancellation_promotes_nobody():
-    builder = Book()
-    builder.ask("first", "student", "confirmed")
-    builder.ask("second", "student", "waitlisted")
-    builder.ask("third", "standard", "waitlisted")
+    builder = HistoryBuilder()
+    builder.add_request("first", "student", "confirmed")
+    builder.add_request("second", "student", "waitlisted")
+    builder.add_request("third", "standard", "waitlisted")
     refused = Answer(0, 4, refusal="seat_checked_in")
-    builder.ask("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
-    assert found(differences_from_model(builder.history({}))) == []
+    builder.add_request("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
+    assert collect(differences_from_model(builder.history({}))) == []
 
 
 def test_arrival_order_is_checked_only_for_requests_that_do_not_overlap():
-    builder = Book()
-    builder.ask("anna", "standard", "confirmed", sent_ns=10, received_ns=50)
-    builder.ask("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
-    assert found(against_the_clock(builder.history({}))) == []
-    builder.ask("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
+    builder = HistoryBuilder()
+    builder.add_request("anna", "standard", "confirmed", sent_ns=10, received_ns=50)
+    builder.add_request("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
+    assert collect(against_the_clock(builder.history({}))) == []
+    builder.add_request("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
     (breach, *_) = against_the_clock(builder.history({}))
     assert "cleo" in breach
 
 
 def test_a_repeated_request_counts_from_its_first_sending():
     """A retry long after the answer proves nothing about when its command arrived."""
-    builder = Book()
-    first = builder.ask("anna", "standard", "confirmed")
-    builder.ask("bert", "standard", "confirmed")
-    builder.ask("anna", "standard", "", Kind.RETRY, key=first.key, answer=first.answer)
-    assert found(against_the_clock(builder.history({}))) == []
+    builder = HistoryBuilder()
+    first = builder.add_request("anna", "standard", "confirmed")
+    builder.add_request("bert", "standard", "confirmed")
+    builder.add_request("anna", "standard", "", Kind.RETRY, key=first.key, answer=first.answer)
+    assert collect(against_the_clock(builder.history({}))) == []
 
 
 def test_overtaking_is_not_reported_after_an_intervening_cancellation():
-    builder = Book()
-    builder.ask("anna", "standard", "waitlisted")
-    builder.ask("bert", "standard", "confirmed")
+    builder = HistoryBuilder()
+    builder.add_request("anna", "standard", "waitlisted")
+    builder.add_request("bert", "standard", "confirmed")
     statuses = {"anna": "confirmed"}
-    assert len(found(overtaken(builder.history(statuses)))) == 1
-    builder.attempts.insert(1, builder.ask("dora", "student", "cancelled", Kind.CANCEL))
+    assert len(collect(overtaken(builder.history(statuses)))) == 1
+    builder.attempts.insert(1, builder.add_request("dora", "student", "cancelled", Kind.CANCEL))
     builder.attempts.pop()
     builder.attempts[1].answer = Answer(0, 1, "reg_dora", "cancelled")
-    assert found(overtaken(builder.history(statuses))) == []
+    assert collect(overtaken(builder.history(statuses))) == []
 
 
 def test_promotion_past_an_earlier_waitlisted_person_is_reported():
-    builder = Book()
-    builder.ask("anna", "standard", "waitlisted")
-    builder.ask("bert", "standard", "waitlisted")
+    builder = HistoryBuilder()
+    builder.add_request("anna", "standard", "waitlisted")
+    builder.add_request("bert", "standard", "waitlisted")
     (breach,) = overtaken(builder.history({"bert": "confirmed"}))
     assert breach == "offset 2 has a seat, while offset 1 with the same need waits"
 
 
 def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
-    builder = Book()
-    lost = builder.ask("anna", "standard", "confirmed", outcome=Outcome.TIMED_OUT)
+    builder = HistoryBuilder()
+    lost = builder.add_request("anna", "standard", "confirmed", outcome=Outcome.TIMED_OUT)
     once = builder.history({})
     lost.answer = None
-    unseen = History(TERMS, tuple(builder.attempts), once.ledger)
+    unseen = History(EVENT_RULES, tuple(builder.attempts), once.ledger)
     assert {finding.check for finding in check(unseen) if finding.breaches} == {"unanswered"}
     twice = History(
-        TERMS,
+        EVENT_RULES,
         tuple(builder.attempts),
         (*(once.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
     )
@@ -194,19 +196,19 @@ def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
 
 
 def test_seat_confirmed_twice_is_oversold_unless_the_first_registration_changed():
-    builder = Book()
-    builder.ask("anna", "student", "confirmed")
-    builder.ask("bert", "student", "confirmed")
+    builder = HistoryBuilder()
+    builder.add_request("anna", "student", "confirmed")
+    builder.add_request("bert", "student", "confirmed")
     history = builder.history({})
     (breach,) = oversold_in_answers(history)
     assert breach == "pool students: 2 seats were confirmed in answers, 1 exist"
-    assert found(oversold_in_answers(replace(history, changed=frozenset({"reg_anna"})))) == []
+    assert collect(oversold_in_answers(replace(history, changed=frozenset({"reg_anna"})))) == []
 
 
 def test_cancellation_decision_counts_even_if_fetched_after_the_run():
-    builder = Book()
-    builder.ask("ada", "standard", "confirmed")
-    cancel = builder.ask("ada", "standard", "cancelled", Kind.CANCEL, outcome=Outcome.UNDECIDED)
+    builder = HistoryBuilder()
+    builder.add_request("ada", "standard", "confirmed")
+    cancel = builder.add_request("ada", "standard", "cancelled", Kind.CANCEL, outcome=Outcome.UNDECIDED)
     assert not list(lost(builder.history({"ada": "cancelled"})))
     assert list(lost(builder.history({"ada": "confirmed"})))
     cancel.answer = Answer(0, 2, refusal="not_active")
@@ -214,10 +216,10 @@ def test_cancellation_decision_counts_even_if_fetched_after_the_run():
 
 
 def test_timed_out_cancellation_may_have_succeeded_despite_a_later_refusal():
-    builder = Book()
-    builder.ask("ada", "standard", "confirmed")
-    builder.ask("ada", "standard", "", Kind.CANCEL, outcome=Outcome.TIMED_OUT, answer=None)
-    builder.ask("ada", "standard", "", Kind.CANCEL, answer=Answer(0, 3, refusal="not_active"))
+    builder = HistoryBuilder()
+    builder.add_request("ada", "standard", "confirmed")
+    builder.add_request("ada", "standard", "", Kind.CANCEL, outcome=Outcome.TIMED_OUT, answer=None)
+    builder.add_request("ada", "standard", "", Kind.CANCEL, answer=Answer(0, 3, refusal="not_active"))
     assert not list(lost(builder.history({"ada": "cancelled"})))
 
 
@@ -231,19 +233,19 @@ def test_request_sent_after_a_response_must_have_a_later_offset():
 
 
 def test_a_rebooking_explains_only_its_own_cancellation():
-    builder = Book()
-    builder.ask("rita", "standard", "held")
-    builder.ask("bob", "standard", "held")
+    builder = HistoryBuilder()
+    builder.add_request("rita", "standard", "held")
+    builder.add_request("bob", "standard", "held")
     history = builder.history({"rita": "cancelled", "bob": "cancelled"})
     (breach,) = lost(replace(history, rebooked=frozenset({"reg_rita"})))
     assert breach == "reg_bob: answered held; exported as cancelled"
 
 
 def test_registration_created_by_rebooking_is_not_a_duplicate():
-    builder = Book()
-    builder.ask("rita", "standard", "held")
+    builder = HistoryBuilder()
+    builder.add_request("rita", "standard", "held")
     history = builder.history({"rita": "cancelled"})
     (first,) = history.ledger
     history = replace(history, ledger=(first, replace(first, id="reg_back", status="held")))
-    assert len(found(people_doubled(history))) == 1
-    assert found(people_doubled(replace(history, replacements=frozenset({"reg_back"})))) == []
+    assert len(collect(people_doubled(history))) == 1
+    assert collect(people_doubled(replace(history, replacements=frozenset({"reg_back"})))) == []

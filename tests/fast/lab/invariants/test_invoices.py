@@ -25,14 +25,14 @@ from veltrix.lab.invariants.invoices import (
 def books() -> Books:
     """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
     books = Books()
-    books.asks(ask.AdoptRules(VERSION_7))
-    registration = books.comes("std", "std")
-    books.asks(ask.IssueInvoice(registration.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    books.asks(ask.Cancel(registration.id, registration.seats[0].number))
+    books.decide(ask.AdoptRules(VERSION_7))
+    registration = books.register("std", "std")
+    books.decide(ask.IssueInvoice(registration.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    books.decide(ask.Cancel(registration.id, registration.seats[0].number))
     return books
 
 
-def complaints(books: Books, *invoices: Invoice) -> str:
+def violations(books: Books, *invoices: Invoice) -> str:
     """Return the violations reported after replacing the last fact's invoices with these."""
     *facts, last = books.facts
     after: Registration = replace(last.fact.registration, invoices=invoices)
@@ -49,9 +49,9 @@ def test_invoices_issued_by_the_real_rules_pass(books: Books):
 
 def test_changed_invoice_number_gap_and_wrong_total_are_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
-    assert "an invoice changed" in complaints(books, replace(first, title="Other"), cancellation, second)
-    assert "invoice 4 follows 2" in complaints(books, first, cancellation, replace(second, number=4))
-    assert "add up to 0; it costs 100" in complaints(books, first, cancellation)
+    assert "an invoice changed" in violations(books, replace(first, title="Other"), cancellation, second)
+    assert "invoice 4 follows 2" in violations(books, first, cancellation, replace(second, number=4))
+    assert "add up to 0; it costs 100" in violations(books, first, cancellation)
 
 
 def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
@@ -67,10 +67,10 @@ def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
 def test_new_invoice_for_a_cancelled_ticket_is_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
     before, number = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
-    books.asks(ask.ChangeAnswers(before.id, before.person, before.box, 1))
+    books.decide(ask.ChangeAnswers(before.id, before.person, before.box, 1))
     second_cancellation = replace(second, number=4, cancels=True, about=second.name)
     lines = (replace(second.lines[0], seats=(number,)),)
-    assert "on a new invoice" in complaints(
+    assert "on a new invoice" in violations(
         books, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
     )
 
@@ -81,21 +81,21 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
     After a ticket transfer, they must match by the end of the run.
     """
     books = Books(NEWEST_RULES)
-    ada = books.comes("std", "std", "std")
-    books.asks(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    first, *_ = books.asks(ask.Cancel(ada.id, 1)).registration.invoices
-    assert "add up to 300, and it is charged 200" in complaints(books, first)
-    bob = books.asks(ask.Transfer(ada.id, "bob", sealed("cmd_1"), 2)).registration
+    ada = books.register("std", "std", "std")
+    books.decide(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    first, *_ = books.decide(ask.Cancel(ada.id, 1)).registration.invoices
+    assert "add up to 300, and it is charged 200" in violations(books, first)
+    bob = books.decide(ask.Transfer(ada.id, "bob", sealed("cmd_1"), 2)).registration
     assert not list(check_order_invoices(books.facts))
-    books.asks(ask.Cancel(bob.id))
+    books.decide(ask.Cancel(bob.id))
     assert not list(check_invoices(books.facts))
     assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(books.facts))
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
     books, wish = Books(NEWEST_RULES), InvoiceWish("A-", "en", sealed("cmd_wish"))
-    held = books.comes("std")
-    books.pays(held, 100)
+    held = books.register("std")
+    books.pay(held, 100)
     paid = books.facts[-1].fact.registration
     assert not list(missing_invoices([replace(held, invoice_wish=wish)]))
     assert not list(missing_invoices([paid]))

@@ -37,7 +37,7 @@ def fact(seq: int) -> NumberedFact:
     return NumberedFact(0, seq, seq - 1, f"cmd_{seq - 1}", 1_000 + seq - 1, "", body)
 
 
-def complaints(decisions: list[Decision], fact_count: int) -> str:
+def violations(decisions: list[Decision], fact_count: int) -> str:
     """Return the violations in a partition with these decisions and this many facts."""
     return "\n".join(
         check_partition(PartitionRecords(0, decisions, [fact(seq) for seq in range(1, fact_count + 1)]))
@@ -47,56 +47,56 @@ def complaints(decisions: list[Decision], fact_count: int) -> str:
 def test_valid_partition_has_no_violations():
     repeated = decision(2, outcome=Outcome.DUPLICATE, command="cmd_0", original=0, facts=0, first_seq=0)
     reused = decision(3, outcome=Outcome.KEY_REUSED, command="cmd_0", original=0, facts=0, first_seq=0)
-    assert complaints([decision(0), decision(1), repeated, replace(reused, fingerprint="g")], 2) == ""
+    assert violations([decision(0), decision(1), repeated, replace(reused, fingerprint="g")], 2) == ""
 
 
 def test_gap_in_decision_offsets_is_reported():
-    assert "found instead of 1" in complaints([decision(0), decision(2)], 2)
+    assert "found instead of 1" in violations([decision(0), decision(2)], 2)
 
 
 def test_command_decided_twice_is_reported():
-    assert "was decided at 0 already" in complaints([decision(0), decision(1, command="cmd_0")], 2)
+    assert "was decided at 0 already" in violations([decision(0), decision(1, command="cmd_0")], 2)
 
 
 def test_duplicate_with_wrong_original_other_body_or_facts_is_reported():
     wrong_original = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=7, facts=0)
-    assert "repeats 7" in complaints([decision(0), wrong_original], 1)
+    assert "repeats 7" in violations([decision(0), wrong_original], 1)
     other_body = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=0, facts=0, fingerprint="g")
-    assert "duplicate, which its body is not" in complaints([decision(0), other_body], 1)
+    assert "duplicate, which its body is not" in violations([decision(0), other_body], 1)
     with_facts = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=0)
-    assert "led to 1 facts" in complaints([decision(0), with_facts], 2)
+    assert "led to 1 facts" in violations([decision(0), with_facts], 2)
 
 
 def test_log_time_may_decrease_only_through_a_time_correction():
-    assert "runs back by 501 ms" in complaints([decision(0), decision(1, log_time_ms=499)], 2)
+    assert "runs back by 501 ms" in violations([decision(0), decision(1, log_time_ms=499)], 2)
     corrected = decision(1, log_time_ms=499, kind="correct_time")
-    assert "runs back" not in complaints([decision(0), corrected], 2)
+    assert "runs back" not in violations([decision(0), corrected], 2)
     duplicate = replace(corrected, outcome=Outcome.DUPLICATE)
-    assert "runs back" in complaints([decision(0), duplicate], 2)
+    assert "runs back" in violations([decision(0), duplicate], 2)
 
 
 def test_rules_version_change_without_adoption_is_reported():
     adoption = decision(0, kind="adopt_rules")
-    assert complaints([adoption, decision(1, rules_version=2)], 2).count("rules") == 0
-    assert "rules 2 after 1" in complaints([decision(0), decision(1, rules_version=2)], 2)
+    assert violations([adoption, decision(1, rules_version=2)], 2).count("rules") == 0
+    assert "rules 2 after 1" in violations([decision(0), decision(1, rules_version=2)], 2)
 
 
 def test_missing_or_misnumbered_facts_are_reported():
-    assert "1 facts, decisions led to 2" in complaints([decision(0), decision(1)], 1)
-    assert "its facts begin at 3" in complaints([decision(0), decision(1, first_seq=3)], 2)
+    assert "1 facts, decisions led to 2" in violations([decision(0), decision(1)], 1)
+    assert "its facts begin at 3" in violations([decision(0), decision(1, first_seq=3)], 2)
     gap = PartitionRecords(0, [decision(0)], [fact(2)])
     assert "found instead of 1" in "\n".join(check_partition(gap))
 
 
 def test_quarantined_command_is_reported():
     quarantined = decision(0, outcome=Outcome.QUARANTINED, facts=0, detail="KeyError: 'x'")
-    assert "KeyError" in complaints([quarantined], 0)
+    assert "KeyError" in violations([quarantined], 0)
 
 
 HEAD = Head(0, Term(1, 3), "me", 10, 1_000, 1, 5, 2, "hash", "topic")
 
 
-def steps() -> LedgerMonitor:
+def healthy_monitor() -> LedgerMonitor:
     """Return a monitor that has observed one valid head."""
     monitor = LedgerMonitor()
     assert list(monitor.head(HEAD, 10, 4)) == []
@@ -116,23 +116,23 @@ def steps() -> LedgerMonitor:
     ],
 )
 def test_regressing_or_inconsistent_head_is_reported(changes, message):
-    assert message in "\n".join(steps().head(replace(HEAD, **changes), 10, 4))
+    assert message in "\n".join(healthy_monitor().head(replace(HEAD, **changes), 10, 4))
 
 
 def test_log_time_may_decrease_from_rules_version_3():
     earlier = replace(HEAD, log_time_ms=999, rules_version=3)
-    assert list(steps().head(earlier, 10, 4)) == []
+    assert list(healthy_monitor().head(earlier, 10, 4)) == []
 
 
 def test_commit_under_a_stale_term_is_reported():
-    monitor = steps()
+    monitor = healthy_monitor()
     assert list(monitor.committed(0, Term(1, 3))) == []
     assert "written under 1.2, while 1.3 owns it" in "\n".join(monitor.committed(0, Term(1, 2)))
 
 
 def test_pool_above_its_ceiling_is_reported():
     """The ceiling is the capacity, or the seats already taken when the capacity was lowered."""
-    monitor = steps()
+    monitor = healthy_monitor()
     assert list(monitor.pools([Pool("evt_1", "main", 5, 5, 5)])) == []
     assert list(monitor.pools([Pool("evt_1", "main", 3, 5, 5)])) == []
     assert list(monitor.pools([Pool("evt_1", "main", 3, 4, 4)])) == []
@@ -141,7 +141,7 @@ def test_pool_above_its_ceiling_is_reported():
 
 
 def test_premature_publication_reply_or_relay_mark_is_reported():
-    monitor = steps()
+    monitor = healthy_monitor()
     assert (
         list(monitor.published(0, 4)) == list(monitor.replied(0, 9)) == list(monitor.relayed(0, 2, 2)) == []
     )
@@ -151,7 +151,7 @@ def test_premature_publication_reply_or_relay_mark_is_reported():
 
 
 def test_failover_that_loses_a_published_fact_or_sent_reply_is_reported():
-    monitor = steps()
+    monitor = healthy_monitor()
     assert list(monitor.replied(0, 7)) + list(monitor.published(0, 3)) == []
     behind = replace(HEAD, next_offset=8, next_seq=4, relayed_seq=1)
     pool = Pool("evt_1", "main", 3, 5, 5)

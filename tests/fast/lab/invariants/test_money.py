@@ -22,44 +22,44 @@ def books() -> Books:
 
 
 def test_valid_transfer_payment_and_refund_have_no_violations(books: Books):
-    anna = books.comes("std", "std")
-    books.asks(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
-    books.pays(anna, 200)
-    books.pays(anna, -50)
-    assert books.complaints() == ""
+    anna = books.register("std", "std")
+    books.decide(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
+    books.pay(anna, 200)
+    books.pay(anna, -50)
+    assert books.violations() == ""
 
 
 def test_balance_above_the_recorded_payments_is_reported(books: Books):
-    books.pays(books.comes("std"), 100)
+    books.pay(books.register("std"), 100)
     books.recorded = dict.fromkeys(books.recorded, 60)
-    assert "recorded 60, and people have 100 more" in books.complaints()
+    assert "recorded 60, and people have 100 more" in books.violations()
 
 
 def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
-    anna = books.comes("std")
-    books.pays(anna, 95)
+    anna = books.register("std")
+    books.pay(anna, 95)
     books.partition.later(14 * 24 * 3600)
-    books.asks(ask.ExpireHold(anna.id, 1), actor=Actor.SYSTEM)
-    assert books.complaints() == ""
-    violations = books.complaints(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
+    books.decide(ask.ExpireHold(anna.id, 1), actor=Actor.SYSTEM)
+    assert books.violations() == ""
+    violations = books.violations(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
     assert "the seat is lost, although 95 of 100 is paid" in violations
 
 
 def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books: Books):
-    anna = books.comes("std", "std")
-    books.asks(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
+    anna = books.register("std", "std")
+    books.decide(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
     del books.facts[-1]
-    assert "was passed on, and nobody has it" in books.complaints()
-    violations = books.complaints(lambda fact: replace(fact, registration=anna))
+    assert "was passed on, and nobody has it" in books.violations()
+    violations = books.violations(lambda fact: replace(fact, registration=anna))
     assert "was passed on, and its giver has it" in violations
 
 
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
     books = Books(NEWEST_RULES)
-    anna = books.comes("std")
-    books.asks(ask.CancelEvent())
+    anna = books.register("std")
+    books.decide(ask.CancelEvent())
     assert list(check_cancelled_events(books.facts)) == [
         f"{anna.id} is still charged 100 for a cancelled event"
     ]
-    books.asks(ask.SettleAccount(anna.id), actor=Actor.SYSTEM)
+    books.decide(ask.SettleAccount(anna.id), actor=Actor.SYSTEM)
     assert not list(check_cancelled_events(books.facts))

@@ -45,7 +45,7 @@ FACT = NumberedFact(
 )
 
 
-def state(
+def notice_state(
     name: str = "ntc_1",
     status: NoticeStatus = NoticeStatus.ACCEPTED,
     attempts: int = 1,
@@ -58,46 +58,48 @@ def state(
 
 
 def test_missing_duplicate_and_unexpected_notices_are_reported():
-    assert list(wrong_notice_counts([FACT], [state()])) == []
+    assert list(wrong_notice_counts([FACT], [notice_state()])) == []
     assert "0 notices for 1 recipients" in "\n".join(wrong_notice_counts([FACT], []))
-    twice = [state(), state("ntc_2")]
+    twice = [notice_state(), notice_state("ntc_2")]
     assert "2 notices to one recipient" in "\n".join(wrong_notice_counts([FACT], twice))
-    other = [state(), state("ntc_2", recipient="other")]
+    other = [notice_state(), notice_state("ntc_2", recipient="other")]
     assert "2 notices for 1 recipients" in "\n".join(wrong_notice_counts([FACT], other))
-    assert "fact 0-9, which does not exist" in "\n".join(wrong_notice_counts([FACT], [state(), state(seq=9)]))
+    assert "fact 0-9, which does not exist" in "\n".join(
+        wrong_notice_counts([FACT], [notice_state(), notice_state(seq=9)])
+    )
 
 
 def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
     books = Books(NEWEST_RULES)
-    ada = books.comes("std")
-    books.asks(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    books.asks(ask.Transfer(ada.id, "bob", sealed("cmd_1")))
-    books.asks(ask.Cancel(ada.id))
-    *_, last = wrong_notice_counts(books.facts, [state(seq=books.facts[-1].seq, recipient="bob")])
+    ada = books.register("std")
+    books.decide(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    books.decide(ask.Transfer(ada.id, "bob", sealed("cmd_1")))
+    books.decide(ask.Cancel(ada.id))
+    *_, last = wrong_notice_counts(books.facts, [notice_state(seq=books.facts[-1].seq, recipient="bob")])
     assert "(registration.cancelled): 1 notices for 2 recipients" in last
 
 
 def test_unfinished_and_dead_notices_are_reported():
-    assert list(unfinished_notices([state(), state(status=NoticeStatus.REFUSED)])) == []
+    assert list(unfinished_notices([notice_state(), notice_state(status=NoticeStatus.REFUSED)])) == []
     assert "is still unknown after 1 attempts: because" in "\n".join(
-        unfinished_notices([state(status=NoticeStatus.UNKNOWN)])
+        unfinished_notices([notice_state(status=NoticeStatus.UNKNOWN)])
     )
-    assert "was given up: because" in "\n".join(unfinished_notices([state(status=NoticeStatus.DEAD)]))
+    assert "was given up: because" in "\n".join(unfinished_notices([notice_state(status=NoticeStatus.DEAD)]))
 
 
 def test_deliveries_that_contradict_the_notice_state_are_reported():
-    assert list(wrong_deliveries([state()], {"ntc_1": 1})) == []
-    assert list(wrong_deliveries([state(attempts=3)], {"ntc_1": 2})) == []
-    assert "accepted and never arrived" in "\n".join(wrong_deliveries([state()], {}))
-    assert "arrived 2 times in 1 attempts" in "\n".join(wrong_deliveries([state()], {"ntc_1": 2}))
-    with_unknown_outcome = replace(state(attempts=3), unknown=1)
+    assert list(wrong_deliveries([notice_state()], {"ntc_1": 1})) == []
+    assert list(wrong_deliveries([notice_state(attempts=3)], {"ntc_1": 2})) == []
+    assert "accepted and never arrived" in "\n".join(wrong_deliveries([notice_state()], {}))
+    assert "arrived 2 times in 1 attempts" in "\n".join(wrong_deliveries([notice_state()], {"ntc_1": 2}))
+    with_unknown_outcome = replace(notice_state(attempts=3), unknown=1)
     assert list(wrong_deliveries([with_unknown_outcome], {"ntc_1": 2})) == []
     assert "arrived 3 times, and 1 outcomes are unknown" in "\n".join(
         wrong_deliveries([with_unknown_outcome], {"ntc_1": 3})
     )
     assert "ntc_9 arrived, which does not exist" in "\n".join(
-        wrong_deliveries([state()], {"ntc_1": 1, "ntc_9": 1})
+        wrong_deliveries([notice_state()], {"ntc_1": 1, "ntc_9": 1})
     )
 
 
@@ -110,7 +112,7 @@ def test_recorded_result_of_a_stale_claim_is_reported():
 
 
 def test_claim_before_the_previous_lease_expires_is_reported():
-    reclaimed = Claimed(state().notice, 2, 4)
+    reclaimed = Claimed(notice_state().notice, 2, 4)
     assert list(early_claims([reclaimed], {}, 10.0)) == []
     assert list(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 70.0)) == []
     assert list(early_claims([reclaimed], {"ntc_1": (2, 70.0)}, 10.0)) == []
@@ -119,7 +121,7 @@ def test_claim_before_the_previous_lease_expires_is_reported():
 
 
 def test_mail_must_be_marked_undelivered_exactly_when_rejected_or_bounced():
-    undelivered = [state(status=NoticeStatus.REFUSED)]
+    undelivered = [notice_state(status=NoticeStatus.REFUSED)]
     assert not [*lost_mails(undelivered, {"ntc_1"}, ()), *lost_mails(undelivered, (), {"ntc_1"})]
     assert "fault of the account" in next(lost_mails(undelivered, (), ()))
-    assert "shown as accepted" in next(lost_mails([state()], (), {"ntc_1"}))
+    assert "shown as accepted" in next(lost_mails([notice_state()], (), {"ntc_1"}))

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET, structs
 
-from tests.support.domain.conference import by_contact, conference, of_decision
-from tests.support.domain.online_payments import TRY, opened, paid
+from tests.support.domain.conference import by_contact, conference, registration_after
+from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
 from tests.support.domain.partition import under_rules
 from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
@@ -17,7 +17,7 @@ from veltrix.domain.orders.registration import Money, MoneySource, RegistrationS
 from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000
-PAYMENT = f"ref {TRY}"
+PAYMENT = f"ref {FIRST_PAYMENT}"
 
 
 @pytest.fixture
@@ -26,44 +26,46 @@ def partition():
 
 
 @pytest.fixture
-def bought(partition):
+def paid_registration(partition):
     """Return a registration that was paid online."""
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
-    return of_decision(paid(partition, held, PRICE_MINOR))
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
+    return registration_after(record_provider_payment(partition, held, PRICE_MINOR))
 
 
-def complaints(registration, *payments):
+def violations(registration, *payments):
     return "\n".join(check_online(payments, [registration]))
 
 
-def test_ticket_matching_the_provider_payment_passes(bought):
-    assert complaints(bought, AtProvider(PAYMENT, PRICE_MINOR, 0)) == ""
+def test_ticket_matching_the_provider_payment_passes(paid_registration):
+    assert violations(paid_registration, AtProvider(PAYMENT, PRICE_MINOR, 0)) == ""
 
 
 def test_unpaid_ticket_is_reported_unless_the_organizer_confirmed_it(partition):
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
-    unpaid = replace(of_decision(partition.register(event, "std")), status=RegistrationStatus.CONFIRMED)
-    assert "and paid 0" in complaints(unpaid)
+    unpaid = replace(
+        registration_after(partition.register(event, "std")), status=RegistrationStatus.CONFIRMED
+    )
+    assert "and paid 0" in violations(unpaid)
     assert list(check_online([], [unpaid], confirmed_by_organizer={unpaid.id})) == []
 
 
-def test_double_payment_or_payment_for_an_expired_order_is_reported(bought):
+def test_double_payment_or_payment_for_an_expired_order_is_reported(paid_registration):
     second_payment = AtProvider("another", PRICE_MINOR, 0)
-    assert "neither for a ticket nor returned" in complaints(
-        bought, AtProvider(PAYMENT, PRICE_MINOR, 0), second_payment
+    assert "neither for a ticket nor returned" in violations(
+        paid_registration, AtProvider(PAYMENT, PRICE_MINOR, 0), second_payment
     )
-    ended = replace(bought, status=RegistrationStatus.EXPIRED)
-    assert "which is expired" in complaints(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
+    ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
+    assert "which is expired" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
 
 
 def test_unrefunded_payment_after_cancellation_is_reported(partition):
     """The organizer may keep money that was paid before the cancellation, but not money paid after it."""
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
-    held = of_decision(partition.register(event, "std"))
-    facts = [*opened(partition, held).facts, *by_contact(partition, held, ask.Cancel(held.id)).facts]
-    facts += paid(partition, held, PRICE_MINOR).facts
+    held = registration_after(partition.register(event, "std"))
+    facts = [*open_payment(partition, held).facts, *by_contact(partition, held, ask.Cancel(held.id)).facts]
+    facts += record_provider_payment(partition, held, PRICE_MINOR).facts
     late = late_payments(
         [NumberedFact(0, number, number, "", 0, "", fact) for number, fact in enumerate(facts)]
     )
@@ -74,54 +76,60 @@ def test_unrefunded_payment_after_cancellation_is_reported(partition):
     assert "had no tickets" in "\n".join(check_online([payment], [registration], late))
 
 
-def test_missing_refund_for_a_cancelled_event_is_reported(bought):
-    (violation,) = check_online([AtProvider(PAYMENT, PRICE_MINOR, 0)], [bought], returned={bought.id})
+def test_missing_refund_for_a_cancelled_event_is_reported(paid_registration):
+    (violation,) = check_online(
+        [AtProvider(PAYMENT, PRICE_MINOR, 0)], [paid_registration], returned={paid_registration.id}
+    )
     assert "was to go back" in violation
 
 
-def test_payment_for_an_expired_order_is_allowed_if_its_refund_failed(bought):
-    ended = replace(bought, status=RegistrationStatus.EXPIRED)
-    assert complaints(ended, AtProvider(PAYMENT, PRICE_MINOR, 0, failed=True)) == ""
+def test_payment_for_an_expired_order_is_allowed_if_its_refund_failed(paid_registration):
+    ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
+    assert violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0, failed=True)) == ""
 
 
-def test_ticket_without_a_matching_payment_is_reported(bought):
-    assert "was not paid" in complaints(bought)
-    assert "was not paid" in complaints(bought, AtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR))
-    free = replace(bought, payment=replace(bought.payment, paid_minor=0, money=UNSET))
-    assert f"tickets for {PRICE_MINOR}, and paid 0" in complaints(free)
+def test_ticket_without_a_matching_payment_is_reported(paid_registration):
+    assert "was not paid" in violations(paid_registration)
+    assert "was not paid" in violations(paid_registration, AtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR))
+    free = replace(paid_registration, payment=replace(paid_registration.payment, paid_minor=0, money=UNSET))
+    assert f"tickets for {PRICE_MINOR}, and paid 0" in violations(free)
 
 
-def test_ticket_transferred_after_a_refund_passes(partition, bought):
-    refund = ask.RecordPayment(bought.id, bought.person, -PRICE_MINOR, PAYMENT, MoneySource.PROVIDER)
-    partition.ask(refund, bought.event)
-    gift = ask.Transfer(bought.id, "friend", bought.box, bought.seats[0].number)
-    giver, friend = (fact.registration for fact in partition.ask(gift, bought.event).facts)
+def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
+    refund = ask.RecordPayment(
+        paid_registration.id, paid_registration.person, -PRICE_MINOR, PAYMENT, MoneySource.PROVIDER
+    )
+    partition.ask(refund, paid_registration.event)
+    gift = ask.Transfer(
+        paid_registration.id, "friend", paid_registration.box, paid_registration.seats[0].number
+    )
+    giver, friend = (fact.registration for fact in partition.ask(gift, paid_registration.event).facts)
     payment = AtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
     assert list(check_online([payment], [giver, friend])) == []
-    assert "and paid 0" in complaints(friend, payment)
+    assert "and paid 0" in violations(friend, payment)
 
 
-def test_missing_refund_is_reported_despite_a_transferred_ticket(bought):
+def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registration):
     """The transferred ticket took its own money along, so it cannot account for the remainder."""
-    (seat,) = bought.seats
+    (seat,) = paid_registration.seats
     returned = replace(seat, active=False, kept_minor=0)
     passed_on = replace(seat, number=seat.number + 1, active=False, passed_on=True)
-    ended = replace(bought, status=RegistrationStatus.CANCELLED, seats=(returned, passed_on))
-    assert "for tickets given back, and is kept" in complaints(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
+    ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, passed_on))
+    assert "for tickets given back, and is kept" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
 
 
-def test_online_refund_is_not_required_for_a_new_holders_manual_payment(bought):
+def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_registration):
     """The organizer refunds that payment manually.
 
     If one person made both payments, the refund must be online.
     """
-    (seat,), (online,) = bought.seats, bought.payment.money
+    (seat,), (online,) = paid_registration.seats, paid_registration.payment.money
     seats = (seat, replace(seat, number=seat.number + 1, price_minor=500, active=False, kept_minor=0))
     for of_giver in True, UNSET:
         money = (replace(online, of_giver=of_giver), Money(MoneySource.BY_HAND, 500))
-        payment = replace(bought.payment, paid_minor=PRICE_MINOR + 500, money=money)
-        report = complaints(
-            replace(bought, seats=seats, payment=payment), AtProvider(PAYMENT, PRICE_MINOR, 0)
+        payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=money)
+        report = violations(
+            replace(paid_registration, seats=seats, payment=payment), AtProvider(PAYMENT, PRICE_MINOR, 0)
         )
         assert ("is kept" in report) == (of_giver is UNSET)
 
@@ -131,16 +139,16 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
     """Only the organizer can refund a manual payment. The online payment covers the cancellation fee."""
     partition = under_rules()
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
-    held = of_decision(partition.register(event, "std"))
-    opened(partition, held)
-    paid(partition, held, PRICE_MINOR)
+    held = registration_after(partition.register(event, "std"))
+    open_payment(partition, held)
+    record_provider_payment(partition, held, PRICE_MINOR)
     partition.ask(ask.Cancel(held.id), event)
-    ended = of_decision(
+    ended = registration_after(
         partition.ask(ask.RecordPayment(held.id, held.person, 500, source=MoneySource.BY_HAND), event)
     )
     funds = tuple(
         structs.replace(row, pot=pot) if row.amount_minor == 500 else row for row in ended.account.funds
     )
-    seats = (replace(ended.seats[0], kept_minor=PRICE_MINOR),)
-    ended = replace(ended, seats=seats, account=structs.replace(ended.account, funds=funds))
-    assert ("500 was promised" in complaints(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))) is is_kept
+    tickets = (replace(ended.seats[0], kept_minor=PRICE_MINOR),)
+    ended = replace(ended, seats=tickets, account=structs.replace(ended.account, funds=funds))
+    assert ("500 was promised" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))) is is_kept

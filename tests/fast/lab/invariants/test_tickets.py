@@ -24,7 +24,7 @@ from veltrix.lab.invariants.capacity import check_seats
 Change = Callable[[Fact], Fact]
 
 
-class Story:
+class EventHistory:
     """A recorder of the facts that rules version 4 produces for one event."""
 
     def __init__(self, spec: EventSpec) -> None:
@@ -39,15 +39,15 @@ class Story:
         self.facts += [self._numbered(fact) for fact in judgement.facts]
         return judgement.facts
 
-    def comes(self, *categories: str, **options: Any) -> Registration:
+    def register(self, *categories: str, **options: Any) -> Registration:
         registration = self.add(self.partition.register(self.event, *categories, **options))[-1].registration
         assert registration is not None
         return registration
 
-    def asks(self, body: ask.Command) -> None:
+    def submit(self, body: ask.Command) -> None:
         self.add(self.partition.ask(body, self.event))
 
-    def complaints(self, change: Change = lambda fact: fact) -> str:
+    def violations(self, change: Change = lambda fact: fact) -> str:
         """Return the violations reported after applying `change` to the last fact."""
         *facts, last = self.facts
         return "\n".join(check_seats([*facts, replace(last, fact=change(last.fact))]))
@@ -59,9 +59,9 @@ class Story:
 
 
 @pytest.fixture
-def story() -> Story:
+def history() -> EventHistory:
     """Return a conference with three seats, two single-seat workshops and a ticket type for speakers."""
-    return Story(
+    return EventHistory(
         event_spec(
             pools=(PoolSpec("main", 3), PoolSpec("rust", 1), PoolSpec("cook", 1)),
             categories=(
@@ -78,70 +78,74 @@ def story() -> Story:
     )
 
 
-def changed(**changes: Any) -> Change:
+def change_registration(**changes: Any) -> Change:
     """Return a function that replaces these fields in a fact's registration."""
     return lambda fact: replace(fact, registration=replace(fact.registration, **changes))
 
 
-def test_valid_history_has_no_violations(story: Story):
-    first = story.comes("std", addons=((0, "rust"),))
-    second = story.comes("speaker", access_code="code", addons=((0, "rust"),))
-    story.asks(ask.RecordPayment(first.id, first.person, 100))
-    story.asks(ask.Transfer(second.id, "cleo", sealed("cmd_1"), second.seats[0].number))
-    story.asks(ask.Cancel(first.id))
-    assert story.complaints() == ""
+def test_valid_history_has_no_violations(history: EventHistory):
+    first = history.register("std", addons=((0, "rust"),))
+    second = history.register("speaker", access_code="code", addons=((0, "rust"),))
+    history.submit(ask.RecordPayment(first.id, first.person, 100))
+    history.submit(ask.Transfer(second.id, "cleo", sealed("cmd_1"), second.seats[0].number))
+    history.submit(ask.Cancel(first.id))
+    assert history.violations() == ""
 
 
-def test_addon_of_a_cancelled_ticket_is_reported(story: Story):
-    party = story.comes("std", "std", addons=((0, "rust"),))
-    story.asks(ask.Cancel(party.id, party.seats[0].number))
+def test_addon_of_a_cancelled_ticket_is_reported(history: EventHistory):
+    party = history.register("std", "std", addons=((0, "rust"),))
+    history.submit(ask.Cancel(party.id, party.seats[0].number))
     kept = replace(party.seats[0], active=False), *party.seats[1:]
-    assert "add-on 3 has no ticket" in story.complaints(changed(seats=kept))
+    assert "add-on 3 has no ticket" in history.violations(change_registration(seats=kept))
 
 
-def test_two_addons_of_one_group_are_reported(story: Story):
-    ticket, rust = story.comes("std", addons=((0, "rust"),)).seats
+def test_two_addons_of_one_group_are_reported(history: EventHistory):
+    ticket, rust = history.register("std", addons=((0, "rust"),)).seats
     both = ticket, rust, replace(rust, number=9, category="cook")
-    assert "ticket 1 has two add-ons of group morning" in story.complaints(changed(seats=both))
+    assert "ticket 1 has two add-ons of group morning" in history.violations(change_registration(seats=both))
 
 
-def test_missing_or_overused_access_code_is_reported(story: Story):
-    [seat] = story.comes("speaker", access_code="code").seats
-    without_code = replace(seat, code=UNSET)
-    assert "in category speaker, without a code for it" in story.complaints(changed(seats=(without_code,)))
-    twice = seat, replace(seat, number=2)
-    assert "code code was used 2 times, 1 are allowed" in story.complaints(changed(seats=twice))
+def test_missing_or_overused_access_code_is_reported(history: EventHistory):
+    [ticket] = history.register("speaker", access_code="code").seats
+    without_code = replace(ticket, code=UNSET)
+    assert "in category speaker, without a code for it" in history.violations(
+        change_registration(seats=(without_code,))
+    )
+    twice = ticket, replace(ticket, number=2)
+    assert "code code was used 2 times, 1 are allowed" in history.violations(change_registration(seats=twice))
 
 
-def test_ticket_confirmed_before_its_bank_transfer_is_reported(story: Story):
-    story.comes("std")
-    confirmed = changed(status=RegistrationStatus.CONFIRMED)
-    report = story.complaints(lambda fact: replace(confirmed(fact), kind=FactKind.REGISTRATION_CONFIRMED))
+def test_ticket_confirmed_before_its_bank_transfer_is_reported(history: EventHistory):
+    history.register("std")
+    confirmed = change_registration(status=RegistrationStatus.CONFIRMED)
+    report = history.violations(lambda fact: replace(confirmed(fact), kind=FactKind.REGISTRATION_CONFIRMED))
     assert "is confirmed for 100, of which 0 are paid" in report
 
 
-def test_transfer_that_gains_a_seat_is_reported(story: Story):
-    giver = story.comes("speaker", access_code="code")
-    story.asks(ask.Transfer(giver.id, "cleo", sealed("cmd_1"), giver.seats[0].number))
-    [seat] = story.facts[-1].fact.registration.seats
-    two_tickets = seat, replace(seat, number=9, code=UNSET)
-    assert "receives {'main': 2}, and the giver gave {'main': 1}" in story.complaints(
-        changed(seats=two_tickets)
+def test_transfer_that_gains_a_seat_is_reported(history: EventHistory):
+    giver = history.register("speaker", access_code="code")
+    history.submit(ask.Transfer(giver.id, "cleo", sealed("cmd_1"), giver.seats[0].number))
+    [ticket] = history.facts[-1].fact.registration.seats
+    two_tickets = ticket, replace(ticket, number=9, code=UNSET)
+    assert "receives {'main': 2}, and the giver gave {'main': 1}" in history.violations(
+        change_registration(seats=two_tickets)
     )
 
 
-def test_waitlisting_despite_free_seats_is_reported(story: Story):
-    story.comes("std")
-    waitlisted = changed(status=RegistrationStatus.WAITLISTED, hold_deadline_ms=None)
-    report = story.complaints(lambda fact: replace(waitlisted(fact), kind=FactKind.REGISTRATION_WAITLISTED))
+def test_waitlisting_despite_free_seats_is_reported(history: EventHistory):
+    history.register("std")
+    waitlisted = change_registration(status=RegistrationStatus.WAITLISTED, hold_deadline_ms=None)
+    report = history.violations(lambda fact: replace(waitlisted(fact), kind=FactKind.REGISTRATION_WAITLISTED))
     assert "must wait for {'main': 1}, although that is free" in report
 
 
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
     tickets = (category("std", price_minor=100),)
-    event_history = Story(event_spec(pools=(PoolSpec("main", 1),), categories=tickets, waitlist=Waitlist(9)))
-    first, second = event_history.comes("std"), event_history.comes("std")
-    event_history.asks(ask.RecordPayment(second.id, second.person, 50))
-    event_history.asks(ask.Cancel(first.id))
+    event_history = EventHistory(
+        event_spec(pools=(PoolSpec("main", 1),), categories=tickets, waitlist=Waitlist(9))
+    )
+    first, second = event_history.register("std"), event_history.register("std")
+    event_history.submit(ask.RecordPayment(second.id, second.person, 50))
+    event_history.submit(ask.Cancel(first.id))
     assert event_history.facts[-1].fact.registration.status is RegistrationStatus.CONFIRMED
-    assert event_history.complaints() == ""
+    assert event_history.violations() == ""

@@ -16,7 +16,7 @@ from veltrix.lab.load.platform import shipped_environment
 
 
 @pytest.fixture(autouse=True)
-def patient(monkeypatch):
+def long_timeouts(monkeypatch):
     """Extend the platform's start and stop timeouts."""
     monkeypatch.setattr(platform, "_START_S", LIMIT_S)
     monkeypatch.setattr(platform, "_STOP_S", LIMIT_S)

@@ -10,7 +10,7 @@ from veltrix.lab.load.options import LoadOptions, Mix
 MIX = Mix(duplicates=0.2, retries=0.2, other_bodies=0.1, again=0.2, cancels=0.2)
 
 
-async def load(faults: Faults | None = None, **options):
+async def run_load_test(faults: Faults | None = None, **options):
     """Run 120 registrants against 60 seats and a waitlist of 40, on a server with these faults."""
     strict = options.pop("strict", True)
     async with serving(faults, strict=strict) as (_, url):
@@ -18,7 +18,7 @@ async def load(faults: Faults | None = None, **options):
         return await execute(LoadOptions(url=url, api_key=KEY, timeout_s=5.0, **options))
 
 
-def found(report) -> dict[str, int]:
+def failed_checks(report) -> dict[str, int]:
     """Return the number of violations for each failed check."""
     return {finding.check: finding.breaches for finding in report.findings if finding.breaches}
 
@@ -37,20 +37,20 @@ def found(report) -> dict[str, int]:
     ],
 )
 async def test_correct_server_passes_under_every_load_shape(options):
-    report = await load(**options)
-    assert found(report) == {}
+    report = await run_load_test(**options)
+    assert failed_checks(report) == {}
     assert str(report.verdict) == "VERDICT PASS"
     assert report.verdict.exit_code == 0
 
 
 async def test_responses_split_into_small_chunks_are_parsed():
-    report = await load(Faults(in_small_pieces=True))
-    assert found(report) == {}
+    report = await run_load_test(Faults(in_small_pieces=True))
+    assert failed_checks(report) == {}
 
 
 async def test_connections_that_the_server_closes_are_opened_again():
-    report = await load(Faults(close_after=3), concurrency=20, connections=20)
-    assert found(report) == {}
+    report = await run_load_test(Faults(close_after=3), concurrency=20, connections=20)
+    assert failed_checks(report) == {}
     assert report.reopened > 0
 
 
@@ -84,8 +84,8 @@ async def test_connections_that_the_server_closes_are_opened_again():
     ],
 )
 async def test_each_server_fault_is_reported_by_its_check(faults, check, message):
-    report = await load(faults, concurrency=20)
-    assert check in found(report)
+    report = await run_load_test(faults, concurrency=20)
+    assert check in failed_checks(report)
     assert report.verdict.word == "FAIL"
     assert check in report.verdict.reason
     assert report.verdict.exit_code == 1
@@ -98,7 +98,9 @@ async def test_each_server_fault_is_reported_by_its_check(faults, check, message
 @pytest.mark.parametrize("pools", [1, 2])
 async def test_overtaking_is_detected_without_the_reference_model(pools):
     mix = Mix(cancels=0.0, duplicates=0.0, retries=0.0, other_bodies=0.0, again=0.0)
-    report = await load(Faults(overtake=4, undecided=1, undecided_forever=False), mix=mix, pools=pools)
+    report = await run_load_test(
+        Faults(overtake=4, undecided=1, undecided_forever=False), mix=mix, pools=pools
+    )
     examples = next(finding.examples for finding in report.findings if finding.check == "out of order")
     assert any("although" in example or "while offset" in example for example in examples), examples
 
@@ -109,12 +111,12 @@ async def test_hanging_requests_time_out_and_count_as_unanswered():
         report = await execute(options)
     hung = [attempt for attempt in report.history.attempts if attempt.outcome is Outcome.TIMED_OUT]
     assert len(hung) >= 4
-    assert found(report) == {"unanswered": len(hung)}
+    assert failed_checks(report) == {"unanswered": len(hung)}
 
 
 async def test_decision_after_202_is_fetched_and_checked_but_counts_as_unanswered():
-    report = await load(Faults(undecided=4, lose=10))
-    assert {"unanswered", "lost"} <= found(report).keys()
+    report = await run_load_test(Faults(undecided=4, lose=10))
+    assert {"unanswered", "lost"} <= failed_checks(report).keys()
     undecided = [attempt for attempt in report.history.attempts if attempt.outcome is Outcome.UNDECIDED]
     assert undecided
     assert all(attempt.answer is not None for attempt in undecided if attempt.kind is not Kind.OTHER_BODY)
@@ -125,14 +127,14 @@ async def test_request_that_is_never_decided_only_counts_as_unanswered():
     async with serving(Faults(undecided=10, undecided_forever=True)) as (_, url):
         options = LoadOptions(url=url, api_key=KEY, registrants=40, capacity=60, mix=MIX, timeout_s=0.3)
         report = await execute(options)
-    assert found(report).keys() == {"unanswered"}
+    assert failed_checks(report).keys() == {"unanswered"}
 
 
 async def test_tolerate_unanswered_ignores_only_unanswered_requests():
-    report = await load(Faults(unavailable=5), tolerate_unanswered=True)
-    assert "unanswered" in found(report)
+    report = await run_load_test(Faults(unavailable=5), tolerate_unanswered=True)
+    assert "unanswered" in failed_checks(report)
     assert report.verdict.word == "PASS"
-    report = await load(Faults(unavailable=5, lose=3), tolerate_unanswered=True)
+    report = await run_load_test(Faults(unavailable=5, lose=3), tolerate_unanswered=True)
     assert report.verdict.word == "FAIL"
     assert "unanswered" not in report.verdict.reason
 
@@ -144,4 +146,4 @@ async def test_run_without_api_key_checks_responses_but_not_the_ledger():
         event = f"{url}/v1/events/{server.spec['id']}"
         report = await execute(LoadOptions(url=event, registrants=120, mix=MIX))
     assert report.history.ledger is None
-    assert found(report).keys() == {"oversold", "doubled"}
+    assert failed_checks(report).keys() == {"oversold", "doubled"}

@@ -19,7 +19,7 @@ from veltrix.lab.load.mailbox import (
 )
 from veltrix.lab.load.progress import NoProgress
 
-TERMS = EventRules("evt_1", {"house": 2}, {"standard": ("house",)}, exclusive=True)
+EVENT_RULES = EventRules("evt_1", {"house": 2}, {"standard": ("house",)}, exclusive=True)
 
 
 def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, refusal: str = "") -> Attempt:
@@ -43,14 +43,14 @@ def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, re
     )
 
 
-def seen(*attempts: Attempt, **statuses: str) -> History:
+def make_history(*attempts: Attempt, **statuses: str) -> History:
     """Return a history that ends with these statuses in the ledger."""
     rows = tuple(Row(f"reg_{name}", "", status, ()) for name, status in statuses.items())
-    return History(TERMS, attempts, rows)
+    return History(EVENT_RULES, attempts, rows)
 
 
 def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
-    history = seen(
+    history = make_history(
         attempt("anna@example.org", 1, "confirmed"),
         attempt("Bert@example.org", 2, "waitlisted"),
         attempt("cleo@example.org", 3, "waitlisted"),
@@ -81,7 +81,7 @@ def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
     ],
 )
 def test_missing_extra_and_unexpected_mails_are_reported(mails, message):
-    history = seen(attempt("anna@example.org", 1, "confirmed"), anna="confirmed")
+    history = make_history(attempt("anna@example.org", 1, "confirmed"), anna="confirmed")
     assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == ([message] if message else [])
 
 
@@ -102,15 +102,15 @@ def test_recipient_is_parsed_despite_display_names_and_header_folding(tmp_path, 
     assert mails_of(tmp_path, "Anna@example.org") == [tmp_path / "ntc_1.eml"]
 
 
-class Pages:
+class FakeMetricsClient:
     """A client that returns one metrics page per (accepted, pending) pair and then repeats the last."""
 
     def __init__(self, *pages: tuple[int, int]) -> None:
         self.pages = list(pages)
-        self.asked = 0
+        self.request_count = 0
 
     async def ask(self, method: str, path: str) -> Response:
-        self.asked += 1
+        self.request_count += 1
         accepted, pending = self.pages.pop(0) if len(self.pages) > 1 else self.pages[0]
         lines = [
             "# TYPE veltrix_notices gauge",
@@ -124,7 +124,7 @@ class Pages:
 def test_unanswered_request_allows_zero_to_two_mails():
     lost = attempt("anna@example.org", 1, "confirmed")
     lost.answer, lost.outcome = None, Outcome.TIMED_OUT
-    history = seen(lost)
+    history = make_history(lost)
     assert expected_mails(history) == {"anna@example.org": ExpectedMails(0, 2)}
     for mails in ({}, {"anna@example.org": 1}, {"anna@example.org": 2}):
         assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == []
@@ -133,13 +133,13 @@ def test_unanswered_request_allows_zero_to_two_mails():
 
 async def test_wait_ends_when_enough_notices_are_sent_and_none_is_pending(monkeypatch):
     monkeypatch.setattr("veltrix.lab.load.mailbox._POLL_S", 0.0)
-    pages = Pages((0, 0), (5, 0), (8, 3), (10, 1), (10, 0))
+    pages = FakeMetricsClient((0, 0), (5, 0), (8, 3), (10, 1), (10, 0))
     counts = await wait_for_notices(pages, 10, NoProgress(), 60.0)  # type: ignore[arg-type] # a stand-in
     assert counts == {"accepted": 10, "pending": 0}
-    assert pages.asked > 5
+    assert pages.request_count > 5
 
 
 async def test_wait_times_out_and_returns_the_pending_count(monkeypatch):
     monkeypatch.setattr("veltrix.lab.load.mailbox._POLL_S", 0.0)
-    counts = await wait_for_notices(Pages((9, 1)), 10, NoProgress(), 0.01)  # type: ignore[arg-type] # a stand-in
+    counts = await wait_for_notices(FakeMetricsClient((9, 1)), 10, NoProgress(), 0.01)  # type: ignore[arg-type] # a stand-in
     assert counts["pending"] == 1

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.support.load.fake_server import KEY, Faults, Speaker, serving
+from tests.support.load.fake_server import KEY, Faults, HttpConnection, serving
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.history import ANSWERED, Outcome
 from veltrix.lab.load import command
@@ -22,17 +22,17 @@ MIX = Mix(duplicates=0.2, retries=0.2, other_bodies=0.1, again=0.2, cancels=0.2)
 
 
 @asynccontextmanager
-async def another_door(server):
+async def second_listener(server):
     """Serve the same fake server on a second port, and yield the listener and its URL."""
     loop = asyncio.get_running_loop()
-    listener = await loop.create_server(lambda: Speaker(server), "127.0.0.1", 0, backlog=1024)
+    listener = await loop.create_server(lambda: HttpConnection(server), "127.0.0.1", 0, backlog=1024)
     try:
         yield listener, f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
     finally:
         listener.close()
 
 
-async def load(server, url, extra_urls, **options):
+async def run_load_test(server, url, extra_urls, **options):
     """Run 120 retrying registrants against 60 seats and a waitlist of 40."""
     defaults = {"registrants": 120, "capacity": 60, "waitlist": 40, "mix": MIX, "patience_s": 20.0}
     return await execute(
@@ -45,7 +45,7 @@ async def load(server, url, extra_urls, **options):
     )
 
 
-def found(report) -> dict[str, int]:
+def failed_checks(report) -> dict[str, int]:
     """Return the number of violations for each failed check."""
     return {finding.check: finding.breaches for finding in report.findings if finding.breaches}
 
@@ -60,11 +60,11 @@ def found(report) -> dict[str, int]:
     ],
 )
 async def test_unanswered_request_is_retried_with_the_same_key(faults, outcome):
-    async with serving(faults) as (server, url), another_door(server) as (_, second):
-        report = await load(server, url, (second,), timeout_s=0.5)
+    async with serving(faults) as (server, url), second_listener(server) as (_, second):
+        report = await run_load_test(server, url, (second,), timeout_s=0.5)
     failed = [attempt for attempt in report.history.attempts if attempt.outcome is outcome]
     assert failed
-    assert found(report) == {}
+    assert failed_checks(report) == {}
     assert report.repeated == len(failed)
     assert all(attempt.retried for attempt in failed)
     for sent_command in report.history.commands.values():
@@ -74,17 +74,17 @@ async def test_unanswered_request_is_retried_with_the_same_key(faults, outcome):
 
 async def test_request_counts_as_unanswered_once_when_retries_run_out():
     async with serving(Faults(unavailable=1)) as (server, url):
-        report = await load(server, url, (), patience_s=0.4, registrants=5, mix=SINGLES_ONLY)
-    assert found(report) == {"unanswered": 5}
+        report = await run_load_test(server, url, (), patience_s=0.4, registrants=5, mix=SINGLES_ONLY)
+    assert failed_checks(report) == {"unanswered": 5}
     assert report.repeated > 5
 
 
 async def test_202_response_is_polled_until_the_decision_arrives():
-    async with serving(Faults(undecided=3)) as (server, url), another_door(server) as (_, second):
-        report = await load(server, url, (second,))
+    async with serving(Faults(undecided=3)) as (server, url), second_listener(server) as (_, second):
+        report = await run_load_test(server, url, (second,))
     followed = [attempt for attempt in report.history.attempts if attempt.settled_ns is not None]
     assert followed
-    assert found(report) == {}
+    assert failed_checks(report) == {}
     assert report.followed >= len(followed)
     assert all(
         attempt.settled_ns > attempt.received_ns and attempt.status_code == 202 for attempt in followed
@@ -94,17 +94,17 @@ async def test_202_response_is_polled_until_the_decision_arrives():
 
 async def test_violations_are_detected_despite_retries_and_202_responses():
     async with serving(Faults(undecided=3, reset=7, lose=9)) as (server, url):
-        report = await load(server, url, ())
-    assert found(report).keys() >= {"lost"}
+        report = await run_load_test(server, url, ())
+    assert failed_checks(report).keys() >= {"lost"}
     async with serving(Faults(unavailable=6, other_answer_on_retry=True)) as (server, url):
-        report = await load(server, url, ())
-    assert "doubled" in found(report)
+        report = await run_load_test(server, url, ())
+    assert "doubled" in failed_checks(report)
 
 
 async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
-    async with serving() as (server, url), another_door(server) as (listener, second):
+    async with serving() as (server, url), second_listener(server) as (listener, second):
         transports: list[asyncio.Transport] = []
-        original_connection_made = Speaker.connection_made
+        original_connection_made = HttpConnection.connection_made
 
         def record_connection(self, transport):
             original_connection_made(self, transport)
@@ -112,7 +112,7 @@ async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
                 transports.append(transport)
 
         listener_port = listener.sockets[0].getsockname()[1]
-        monkeypatch.setattr(Speaker, "connection_made", record_connection)
+        monkeypatch.setattr(HttpConnection, "connection_made", record_connection)
         post = server.post
 
         def post_and_close_listener(path, headers, body):
@@ -123,9 +123,11 @@ async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
             return post(path, headers, body)
 
         server.post = post_and_close_listener
-        report = await load(server, url, (second,), registrants=2_000)  # the rest takes longer than to reopen
+        report = await run_load_test(
+            server, url, (second,), registrants=2_000
+        )  # the rest takes longer than to reopen
     assert not listener.is_serving()
-    assert found(report) == {}
+    assert failed_checks(report) == {}
     assert report.reopened > 0
 
 
@@ -153,7 +155,7 @@ async def test_impatient_share_of_clients_sends_prefer_wait_0():
             return post(path, headers, body)
 
         server.post = recording_post
-        await load(server, url, (), mix=Mix(impatient=0.5), registrants=60)
+        await run_load_test(server, url, (), mix=Mix(impatient=0.5), registrants=60)
     assert {"wait=0", "wait=20"} == set(waits)
 
 
@@ -178,9 +180,9 @@ async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
     options = {"mix": mix, "registrants": 20, "spools": (first, second), "telling_s": 0.3}
     corrupt_spool = False
     async with serving() as (server, url):
-        assert found(await load(server, url, (), **options)) == {}
+        assert failed_checks(await run_load_test(server, url, (), **options)) == {}
     corrupt_spool = True
     async with serving() as (server, url):
-        report = await load(server, url, (), **options)
-    assert found(report) == {"untold": 2}
+        report = await run_load_test(server, url, (), **options)
+    assert failed_checks(report) == {"untold": 2}
     assert "untold (2)" in report.verdict.reason

@@ -26,19 +26,19 @@ VENUE = LoadEvent(
 )
 
 
-def planned(**options):
+def plan_scripts(**options):
     """Return the request scripts for 300 registrants."""
     load_options = LoadOptions(url="http://h:1", **options)
     return Planner(load_options, VENUE, Target.of("http://h:1"), "t").scripts(300)
 
 
 def test_same_seed_gives_the_same_requests():
-    assert planned(seed=3) == planned(seed=3)
-    assert planned(seed=3) != planned(seed=4)
+    assert plan_scripts(seed=3) == plan_scripts(seed=3)
+    assert plan_scripts(seed=3) != plan_scripts(seed=4)
 
 
 def test_default_mix_has_every_request_kind_and_only_example_addresses():
-    scripts = planned()
+    scripts = plan_scripts()
     requests = [request for script in scripts for request in script.requests()]
     assert {request.kind for request in requests} == set(Kind)
     assert {len(request.categories) for request in requests} == {1, 2, 3}
@@ -48,7 +48,7 @@ def test_default_mix_has_every_request_kind_and_only_example_addresses():
 
 
 def test_singles_mix_sends_one_single_ticket_request_per_person():
-    scripts = planned(mix=SINGLES_ONLY)
+    scripts = plan_scripts(mix=SINGLES_ONLY)
     assert all(list(script.requests()) == script.steps[:1] for script in scripts)
     assert {len(script.steps[0].categories) for script in scripts} == {1}
 

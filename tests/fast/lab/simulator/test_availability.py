@@ -43,7 +43,7 @@ def failure(stops: Stops, every_days: float, length_s: float, **overrides: objec
     )
 
 
-def many(failure_profile: Profile, months: float = 4.0, runs: int = 10) -> Outcome:
+def simulate_runs(failure_profile: Profile, months: float = 4.0, runs: int = 10) -> Outcome:
     """Return the summed outcome of several seeded runs."""
     total = Outcome(0.0)
     for seed in range(runs):
@@ -65,7 +65,7 @@ def test_outcome_is_determined_by_the_seed():
 
 def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
     """Requests are held for 10 s, so a 100 s outage refuses 90% of those that arrive during it."""
-    outcome = many(profile(failure(Stops.INTAKE, 1.0, 100.0)))
+    outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 100.0)))
     affected = outcome.failures * 20.0
     assert outcome.refused == pytest.approx(0.9 * affected, rel=0.05)
     assert outcome.decided_late == pytest.approx(0.09 * affected, rel=0.1), (
@@ -75,7 +75,7 @@ def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
 
 def test_processing_outage_delays_decisions_but_refuses_nothing():
     """The log still accepts commands, and those from the outage's last second are decided in time."""
-    outcome = many(profile(failure(Stops.DECIDING, 1.0, 20.0)))
+    outcome = simulate_runs(profile(failure(Stops.DECIDING, 1.0, 20.0)))
     assert outcome.refused == 0
     assert outcome.decided_late == pytest.approx(outcome.failures * 0.2 * 19.2, rel=0.1)
 
@@ -85,17 +85,17 @@ def test_intake_stops_while_two_of_three_hosts_are_down():
         Stops.NOTHING, 30.0, 0.0, repair_h=(24.0, 24.0, 24.0), group="hosts", units=3, needs=1
     )
     assert (
-        many(profile(host_failure)).refused
-        < many(profile(msgspec.structs.replace(host_failure, needs=2))).refused
+        simulate_runs(profile(host_failure)).refused
+        < simulate_runs(profile(msgspec.structs.replace(host_failure, needs=2))).refused
     )
-    outcome = many(profile(msgspec.structs.replace(host_failure, needs=2)), 12.0, 40)
+    outcome = simulate_runs(profile(msgspec.structs.replace(host_failure, needs=2)), 12.0, 40)
     # Each host is down for p = 1/31 of the time, so two are down for 3 p² (1 - p) and all three for p³.
     share = 3 * (1 / 31) ** 2 * (30 / 31) + (1 / 31) ** 3
     assert outcome.refused / outcome.commands == pytest.approx(share, rel=0.25)
 
 
 def test_asynchronous_replication_loses_acknowledged_commands():
-    outcome = many(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
+    outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
     assert outcome.lost == pytest.approx(outcome.failures, rel=0.1)
     assert outcome.wrong_notices == outcome.lost
 
@@ -105,15 +105,17 @@ def test_retries_without_deduplication_execute_commands_twice():
         held_s=0, patience_s=30, dedupe=False, decided_late=0, decided_per_s=100, executed_late=1.0
     )
     outage = failure(Stops.INTAKE, 1.0, 600.0, repeats_s=3.0)
-    outcome = many(profile(outage, behaviour=without_dedupe))
+    outcome = simulate_runs(profile(outage, behaviour=without_dedupe))
     assert outcome.doubled > outcome.failures * 100
     assert outcome.timed_out == outcome.refused
-    deduplicated = many(profile(outage, behaviour=msgspec.structs.replace(without_dedupe, dedupe=True)))
+    deduplicated = simulate_runs(
+        profile(outage, behaviour=msgspec.structs.replace(without_dedupe, dedupe=True))
+    )
     assert deduplicated.doubled == 0
 
 
 def test_ha_profile_meets_the_objective_and_as_found_profile_does_not():
-    ha, as_found = many(load("ha"), 6.0), many(load("as-found"), 6.0)
+    ha, as_found = simulate_runs(load("ha"), 6.0), simulate_runs(load("as-found"), 6.0)
     assert ha.accepted >= 0.9999
     assert ha.in_time >= 0.999
     assert (ha.lost, ha.doubled, ha.wrong_notices, ha.timed_out) == (0, 0, 0, 0)
@@ -168,7 +170,7 @@ def test_checkouts_fail_if_pages_do_not_wait_or_the_buyer_gives_up(length_s, pag
     command.
     """
     behaviour = msgspec.structs.replace(BEHAVIOUR, pages_wait=pages_wait)
-    outcome = many(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))
+    outcome = simulate_runs(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))
     assert outcome.accepted == 1.0
     assert outcome.journeys_failed / outcome.failures == pytest.approx(failed, rel=0.01)
     assert outcome.journeys_delayed > outcome.journeys_failed

@@ -20,7 +20,7 @@ from veltrix.lab.simulator.exchanges import Exchange, arrivals_of
 KEY = "key-0000000000000000000001"
 
 
-def asked(at_s: float, status: int | None = 503) -> Exchange:
+def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
     """Return a registration exchange with a fixed idempotency key, by default rejected as overloaded."""
     exchange = Exchange(0, "ada", "registration-0.1", "POST", "/v1/events/evt_1/registrations", KEY, {}, at_s)
     if status is not None:
@@ -29,7 +29,7 @@ def asked(at_s: float, status: int | None = 503) -> Exchange:
     return exchange
 
 
-def complaints(*exchanges: Exchange) -> list[str]:
+def violations(*exchanges: Exchange) -> list[str]:
     """Return the violations for a run in which the command was appended after two seconds."""
     command = command_id(("", REGISTER, "evt_1", PUBLIC, KEY))
     records = PartitionRecords(
@@ -44,18 +44,20 @@ def complaints(*exchanges: Exchange) -> list[str]:
 
 def test_command_appended_despite_a_503_is_reported():
     """The retry at 3 s cannot explain the append at 2 s."""
-    assert "was turned away" in complaints(asked(1.0), asked(3.0, 201))[0]
+    assert "was turned away" in violations(registration_attempt(1.0), registration_attempt(3.0, 201))[0]
 
 
 def test_retry_before_the_append_explains_the_appended_command():
-    assert complaints(asked(1.0), asked(1.5, 201)) == []
-    assert complaints(asked(1.0), asked(1.0, 201)) == []
+    assert violations(registration_attempt(1.0), registration_attempt(1.5, 201)) == []
+    assert violations(registration_attempt(1.0), registration_attempt(1.0, 201)) == []
 
 
 LINK = "r1link"
 
 
-def heard(at_s: float, path: str, status: int, answer: Any, method: str = "GET", key: str = "") -> Exchange:
+def make_exchange(
+    at_s: float, path: str, status: int, answer: Any, method: str = "GET", key: str = ""
+) -> Exchange:
     """Return an exchange whose response arrives after half a second."""
     number = round(at_s * 10)
     return Exchange(
@@ -73,34 +75,62 @@ def heard(at_s: float, path: str, status: int, answer: Any, method: str = "GET",
     )
 
 
-def made() -> Exchange:
-    return heard(0, "/v1/events/evt_1/registrations", 201, {"link": LINK}, "POST")
+def successful_registration() -> Exchange:
+    return make_exchange(0, "/v1/events/evt_1/registrations", 201, {"link": LINK}, "POST")
 
 
-def read(at_s: float, version: int, strong: str = "") -> Exchange:
+def registration_read(at_s: float, version: int, query: str = "") -> Exchange:
     answer = {"registration": {"version": version}}
-    return heard(at_s, f"/v1/registrations/{LINK}{strong}", 200, answer)
+    return make_exchange(at_s, f"/v1/registrations/{LINK}{query}", 200, answer)
 
 
-def seats(at_s: float, offset: int, free: int = 1) -> Exchange:
+def availability_read(at_s: float, offset: int, free: int = 1) -> Exchange:
     pools = [{"key": "main", "capacity": 1, "taken": 0, "free": free}]
     as_of = {"partition": 0, "offset": offset}
     body = {"event": "evt_1", "as_of": as_of, "pools": pools, "waiting": 0}
-    return heard(at_s, "/v1/events/evt_1/seats", 200, body)
+    return make_exchange(at_s, "/v1/events/evt_1/seats", 200, body)
 
 
 def test_404_for_an_acknowledged_registration_is_reported():
-    not_found = heard(1, f"/v1/registrations/{LINK}", 404, {})
-    assert "not found at 1.000 s" in "\n".join(wrong_registration_reads([made(), not_found]))
+    not_found = make_exchange(1, f"/v1/registrations/{LINK}", 404, {})
+    assert "not found at 1.000 s" in "\n".join(
+        wrong_registration_reads([successful_registration(), not_found])
+    )
 
 
 def test_version_regression_is_reported_except_for_weak_reads_after_failover():
     strong = "?consistency=strong"
-    assert list(wrong_registration_reads([made(), read(1, 2), read(2, 2), read(3, 3)])) == []
-    assert "gave version 1" in "\n".join(wrong_registration_reads([made(), read(1, 2), read(2, 1)]))
-    assert list(wrong_registration_reads([made(), read(1, 2), read(3, 1)], [2.0])) == []
+    assert (
+        list(
+            wrong_registration_reads(
+                [
+                    successful_registration(),
+                    registration_read(1, 2),
+                    registration_read(2, 2),
+                    registration_read(3, 3),
+                ]
+            )
+        )
+        == []
+    )
+    assert "gave version 1" in "\n".join(
+        wrong_registration_reads(
+            [successful_registration(), registration_read(1, 2), registration_read(2, 1)]
+        )
+    )
+    assert (
+        list(
+            wrong_registration_reads(
+                [successful_registration(), registration_read(1, 2), registration_read(3, 1)], [2.0]
+            )
+        )
+        == []
+    )
     assert "a strong read gave version 1" in "\n".join(
-        wrong_registration_reads([made(), read(1, 2, strong), read(3, 1, strong)], [2.0])
+        wrong_registration_reads(
+            [successful_registration(), registration_read(1, 2, strong), registration_read(3, 1, strong)],
+            [2.0],
+        )
     )
 
 
@@ -109,20 +139,22 @@ def test_regressing_or_inconsistent_seat_counts_are_reported():
     def report(*reads: Exchange, lost_s: tuple[float, ...] = ()) -> str:
         return "\n".join(wrong_seat_counts(reads, lost_s))
 
-    assert "told seats as of 6 at 2.000 s, after 7" in report(seats(1, 7), seats(2, 6))
-    assert "told seats as of" not in report(seats(1, 7), seats(3, 6), lost_s=(2.0,))
-    assert "'free': 2} of evt_1 at 1.000 s" in report(seats(1, 7, free=2))
+    assert "told seats as of 6 at 2.000 s, after 7" in report(
+        availability_read(1, 7), availability_read(2, 6)
+    )
+    assert "told seats as of" not in report(availability_read(1, 7), availability_read(3, 6), lost_s=(2.0,))
+    assert "'free': 2} of evt_1 at 1.000 s" in report(availability_read(1, 7, free=2))
 
 
 def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
     answer = {"location": "/v1/decisions/d1x", "decision": {"partition": 0, "offset": 0}}
-    submission = heard(0, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1")
+    submission = make_exchange(0, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1")
     refused = Decision(0, 0, Outcome.REFUSED, 0, 1, "cmd_1", "register", Refusal.FULL)
     partitions = {0: PartitionRecords(0, [refused], [])}
 
     def report(status: int) -> str:
         return "\n".join(
-            wrong_receipts([submission, heard(1, "/v1/decisions/d1x", status, answer)], partitions)
+            wrong_receipts([submission, make_exchange(1, "/v1/decisions/d1x", status, answer)], partitions)
         )
 
     assert report(202) == report(409) == ""
@@ -133,9 +165,9 @@ def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
 def test_arrivals_come_from_undecided_submissions_but_not_from_reads():
     answer = {"decision": {"partition": 1, "offset": 7}}
     submissions = [
-        heard(at_s, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1") for at_s in (1, 2)
+        make_exchange(at_s, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1") for at_s in (1, 2)
     ]
-    arrivals = arrivals_of([*submissions, heard(3, "/v1/decisions/d1x", 200, answer)])
+    arrivals = arrivals_of([*submissions, make_exchange(3, "/v1/decisions/d1x", 200, answer)])
     assert [(arrival.offset, arrival.sent_ns, arrival.known_ns) for arrival in arrivals[1]] == [
         (7, 1_000_000_000, 1_500_000_000),
         (7, 1_000_000_000, 2_500_000_000),

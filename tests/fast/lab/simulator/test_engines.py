@@ -8,7 +8,7 @@ import asyncio
 
 import pytest
 
-from tests.support.simulator.world import a_cluster, on
+from tests.support.simulator.world import empty_cluster, run_on_cluster
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S, SimCoordinator
 from veltrix.lab.simulator.engines import SimLedger, SimLog
 from veltrix.lab.simulator.network import PATIENCE_S
@@ -20,12 +20,12 @@ from veltrix.ports.log import LogIdentity, Record
 LOG = LogIdentity("simulated", 2, 0)
 
 
-def empty(term: Term, old: int = 0, new: int = 0) -> Changes:
+def empty_batch(term: Term, old: int = 0, new: int = 0) -> Changes:
     return Changes(0, term, old, new, 0, 1, 1, "")
 
 
 def test_lost_request_and_lost_response_both_raise_outcome_unknown():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> list[int]:
         log, behaviour = SimLog(cluster.engines), cluster.network.behaviour
@@ -38,14 +38,14 @@ def test_lost_request_and_lost_response_both_raise_outcome_unknown():
             ends.append((await log.bounds(0))[1])
         return ends
 
-    assert on(cluster, main) == [0, 1]
+    assert run_on_cluster(cluster, main) == [0, 1]
     assert cluster.loop.time() > 2 * PATIENCE_S
 
 
 def test_power_loss_drops_only_unacknowledged_appends():
     surviving_counts: set[int] = set()
     for seed in range(20):
-        cluster = a_cluster(seed)
+        cluster = empty_cluster(seed)
 
         async def main(cluster=cluster) -> int:
             log, server = SimLog(cluster.engines), cluster.engines.servers["log"]
@@ -66,12 +66,12 @@ def test_power_loss_drops_only_unacknowledged_appends():
             assert records[-1].value == b"last"
             return len(records) - 2
 
-        surviving_counts.add(on(cluster, main))
+        surviving_counts.add(run_on_cluster(cluster, main))
     assert {0, 5} <= surviving_counts <= set(range(6))
 
 
 def test_acknowledging_before_sync_loses_acknowledged_records():
-    cluster = a_cluster(3)
+    cluster = empty_cluster(3)
 
     async def main() -> tuple[int, int]:
         log, engine = SimLog(cluster.engines), cluster.engines.log
@@ -81,13 +81,13 @@ def test_acknowledging_before_sync_loses_acknowledged_records():
         await asyncio.sleep(2)
         return len(acknowledged), (await log.bounds(0))[1]
 
-    acknowledged, stored = on(cluster, main)
+    acknowledged, stored = run_on_cluster(cluster, main)
     assert stored < acknowledged
     assert cluster.engines.log.lost_acknowledged == acknowledged - stored
 
 
 def test_new_leader_briefly_lags_and_has_a_different_clock():
-    cluster = a_cluster(4)
+    cluster = empty_cluster(4)
 
     async def main() -> tuple[list[int], bool]:
         log = SimLog(cluster.engines)
@@ -99,7 +99,7 @@ def test_new_leader_briefly_lags_and_has_a_different_clock():
         after = await log.append(0, Record(b"y"))
         return ends, abs(after.append_ms - before[-1].append_ms) > 3_000
 
-    (at_first, later), another_clock = on(cluster, main)
+    (at_first, later), another_clock = run_on_cluster(cluster, main)
     assert at_first < later == 10
     assert another_clock
 
@@ -117,7 +117,7 @@ def test_new_leader_briefly_lags_and_has_a_different_clock():
 def test_ledger_fault_raises_unavailable_only_if_nothing_was_written(
     fault: str, error: type[Exception], committed: bool
 ):
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> None:
         ledger = SimLedger(cluster.engines)
@@ -125,14 +125,14 @@ def test_ledger_fault_raises_unavailable_only_if_nothing_was_written(
         before = cluster.engines.ledger.version
         setattr(cluster.engines.ledger.behaviour, fault, 1.0)
         with pytest.raises(error):
-            await ledger.commit(empty(Term(1, 1)))
+            await ledger.commit(empty_batch(Term(1, 1)))
         assert (cluster.engines.ledger.version > before) is committed
 
-    on(cluster, main)
+    run_on_cluster(cluster, main)
 
 
 def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
-    cluster = a_cluster()
+    cluster = empty_cluster()
     refused: list[Exception] = []
 
     async def main() -> None:
@@ -150,12 +150,12 @@ def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
         engine.commit = recording_commit  # type: ignore[method-assign]  # a spy
         engine.behaviour.slow, engine.behaviour.slow_s = 1.0, 1_000.0
         with pytest.raises(OutcomeUnknown):
-            await ledger.commit(empty(Term(1, 1)))
+            await ledger.commit(empty_batch(Term(1, 1)))
         engine.behaviour.slow = 0.0
         await other.take_over(0, Term(1, 2), "you", LOG)
         await asyncio.sleep(50_000)
 
-    on(cluster, main)
+    run_on_cluster(cluster, main)
     assert len(refused) == 1
 
 
@@ -164,7 +164,7 @@ def test_failover_loses_only_unreplicated_commits():
 
     It is lost in a failover, and kept if the standbys return.
     """
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> list[int]:
         engine, ledger = cluster.engines.ledger, SimLedger(cluster.engines)
@@ -182,7 +182,7 @@ def test_failover_loses_only_unreplicated_commits():
             revisions.append(await revision_at(ledger))
         return revisions
 
-    assert on(cluster, main) == [2, 1, 3, 3]
+    assert run_on_cluster(cluster, main) == [2, 1, 3, 3]
 
 
 async def revision_at(ledger: SimLedger) -> int:
@@ -193,7 +193,7 @@ async def revision_at(ledger: SimLedger) -> int:
 
 
 def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> list[int]:
         writer, reader = SimLedger(cluster.engines), SimLedger(cluster.engines)
@@ -213,12 +213,12 @@ def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
             revisions.append(head.term.revision)
         return revisions
 
-    assert on(cluster, main) == [1, 2, 2, 2]
+    assert run_on_cluster(cluster, main) == [1, 2, 2, 2]
     assert cluster.engines.ledger.stale_reads == 1
 
 
 def test_paused_owner_loses_its_lease_and_notices_after_resuming():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> None:
         loop = cluster.loop
@@ -236,12 +236,12 @@ def test_paused_owner_loses_its_lease_and_notices_after_resuming():
         await asyncio.sleep(LEASE_TTL_S)
         assert first.lost.is_set()
 
-    on(cluster, main)
+    run_on_cluster(cluster, main)
     assert cluster.elections.expired == 1
 
 
 def test_leases_survive_a_coordinator_outage():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> None:
         coordinator = SimCoordinator(cluster.elections, "me")
@@ -253,11 +253,11 @@ def test_leases_survive_a_coordinator_outage():
         await asyncio.sleep(2 * LEASE_TTL_S)
         assert not grant.lost.is_set()
 
-    on(cluster, main)
+    run_on_cluster(cluster, main)
 
 
 def test_waiter_gets_the_grant_even_if_the_watch_event_was_compacted():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> None:
         node_a, node_b = SimCoordinator(cluster.elections, "one"), SimCoordinator(cluster.elections, "two")
@@ -269,13 +269,13 @@ def test_waiter_gets_the_grant_even_if_the_watch_event_was_compacted():
         async with asyncio.timeout(5):
             assert (await waiting).term > grant.term
 
-    on(cluster, main)
+    run_on_cluster(cluster, main)
 
 
 def test_clogged_requests_are_delivered_late_and_reordered():
     orders: set[tuple[bytes, ...]] = set()
     for seed in range(5):
-        cluster = a_cluster(seed)
+        cluster = empty_cluster(seed)
 
         async def main(cluster=cluster) -> tuple[bytes, ...]:
             log = SimLog(cluster.engines)
@@ -289,12 +289,12 @@ def test_clogged_requests_are_delivered_late_and_reordered():
                 record.value for record in await log.read(0, 0, 10, 1.0) + await log.read(0, 1, 10, 1.0)
             )
 
-        orders.add(on(cluster, main)[:4])
+        orders.add(run_on_cluster(cluster, main)[:4])
     assert len(orders) > 1
 
 
 def test_network_duplicates_feed_messages_but_not_requests():
-    cluster = a_cluster()
+    cluster = empty_cluster()
 
     async def main() -> tuple[int, int]:
         feed, log = SimFeed(cluster.topic), SimLog(cluster.engines)
@@ -305,4 +305,4 @@ def test_network_duplicates_feed_messages_but_not_requests():
         await asyncio.sleep(1)
         return len(batches._batches), (await log.bounds(0))[1]
 
-    assert on(cluster, main) == (2, 1)
+    assert run_on_cluster(cluster, main) == (2, 1)

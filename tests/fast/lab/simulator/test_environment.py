@@ -54,7 +54,7 @@ def test_guards_allow_seeded_randomness_and_other_threads():
 SRC = Path(simulated.__file__).parents[1]
 
 
-def named(function: str) -> set[str]:
+def names_passed_to(function: str) -> set[str]:
     """Return the string literals passed to `function` anywhere in the source."""
     names: set[str] = set()
     for path in SRC.rglob("*.py"):
@@ -63,8 +63,8 @@ def named(function: str) -> set[str]:
 
 
 def test_site_and_mark_tables_match_the_source():
-    assert named("buggify") == set(SITES)
-    assert named("sometimes") == set(MARKS)
+    assert names_passed_to("buggify") == set(SITES)
+    assert names_passed_to("sometimes") == set(MARKS)
     assert len(SITES) >= 10
 
 
@@ -73,7 +73,7 @@ def test_hooks_do_nothing_outside_a_simulation():
     sometimes("not even in the table")
 
 
-def drawn(seed: int) -> tuple[dict[str, float], list[bool]]:
+def run_sites(seed: int) -> tuple[dict[str, float], list[bool]]:
     """Return the sites that the seed enables, and the results of their `buggify()` calls."""
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(seed))
     loop.environment.append(sites.installed)
@@ -90,8 +90,8 @@ def drawn(seed: int) -> tuple[dict[str, float], list[bool]]:
 
 
 def test_seed_enables_a_reproducible_subset_of_sites():
-    assert drawn(1) == drawn(1)
-    enabled = [drawn(seed)[0] for seed in range(20)]
+    assert run_sites(1) == run_sites(1)
+    enabled = [run_sites(seed)[0] for seed in range(20)]
     assert all(0 < len(shares) < len(SITES) for shares in enabled)
     assert set().union(*enabled) == set(SITES)
 

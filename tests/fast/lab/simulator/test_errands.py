@@ -46,12 +46,14 @@ def test_every_step_succeeds_without_faults(monkeypatch):
 
 def test_operation_that_takes_effect_twice_is_reported(monkeypatch):
     """The injected bug drops the Idempotency-Key header."""
-    monkeypatch.setattr("veltrix.web.requests.HttpRequest.idempotency_key", key_unless_seats)
+    monkeypatch.setattr(
+        "veltrix.web.requests.HttpRequest.idempotency_key", idempotency_key_except_for_added_tickets
+    )
     _, complaints = play_without_faults(monkeypatch, ["added_guest"])
     assert complaints == ["errand added_guest took effect twice: registration.seats is 3, not 2"]
 
 
-def key_unless_seats(request):
+def idempotency_key_except_for_added_tickets(request):
     key = request.headers.get(b"idempotency-key")
     return None if key is None or request.scope["path"].endswith("/seats") else key.decode()
 

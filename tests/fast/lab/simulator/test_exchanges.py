@@ -8,36 +8,36 @@ from veltrix.lab.invariants.history import Attempt, Outcome
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_of, attempts_of, row_by_row
 
 
-def asked_for(*names: str) -> list[dict[str, Any]]:
+def import_rows(*names: str) -> list[dict[str, Any]]:
     return [
         {"contact": {"name": name, "email": f"{name}@example.org"}, "seats": [{"category": "std"}]}
         for name in names
     ]
 
 
-def imported(status: int | None, *rows: dict[str, Any]) -> Exchange:
+def import_exchange(status: int | None, *rows: dict[str, Any]) -> Exchange:
     """Return an import of three people with these result rows. A status of None means no response."""
-    body, path = asked_for("ada", "grace", "joan"), "/v1/events/evt_1/imports"
+    body, path = import_rows("ada", "grace", "joan"), "/v1/events/evt_1/imports"
     exchange = Exchange(7, "client 1", "registration-0.1", "POST", path, "key", body, 1.0, public=False)
     if status is not None:
         exchange.heard_s, exchange.status, exchange.answer = 2.0, status, [*rows, {"summary": {}}]
     return exchange
 
 
-def attempts(exchange: Exchange) -> list[Attempt]:
+def row_attempts(exchange: Exchange) -> list[Attempt]:
     return list(attempts_of(list(row_by_row([exchange])), []))
 
 
 def test_import_yields_one_attempt_per_row_with_its_decision():
     positions = [{"partition": 0, "offset": offset} for offset in (4, 5)]
     confirmed = {"registration": "reg_1", "status": "confirmed", "arrival": "0.4", "decision": positions[0]}
-    exchange = imported(
+    exchange = import_exchange(
         200,
         {"row": 1, "result": "accepted", **confirmed},
         {"row": 2, "result": "refused", "refusal": "full", "decision": positions[1]},
         {"row": 3, "result": "undecided", "location": "/v1/decisions/d1"},
     )
-    ada, grace, joan = attempts(exchange)
+    ada, grace, joan = row_attempts(exchange)
     assert ada.answer is not None
     assert (ada.email, ada.answer.registration) == ("ada@example.org", "reg_1")
     assert grace.answer is not None
@@ -47,4 +47,4 @@ def test_import_yields_one_attempt_per_row_with_its_decision():
 
 
 def test_unanswered_import_marks_every_row_as_timed_out():
-    assert [attempt.outcome for attempt in attempts(imported(None))] == [Outcome.TIMED_OUT] * 3
+    assert [attempt.outcome for attempt in row_attempts(import_exchange(None))] == [Outcome.TIMED_OUT] * 3

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from tests.support.conformance.notice_examples import notice, plan, result
-from tests.support.simulator.world import a_cluster, on
+from tests.support.simulator.world import empty_cluster, run_on_cluster
 from veltrix.lab.simulator import plans, workload
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import Cluster
@@ -31,15 +31,15 @@ NEEDS_WORK = {"late_writes", "stuck_write"}
 """Faults that wait for a commit before they do anything, and there is nothing to commit here."""
 
 
-async def with_hosts(cluster: Cluster, each: int = 2) -> None:
+async def start_hosts(cluster: Cluster, per_kind: int = 2) -> None:
     for kind in KINDS:
-        for number in range(each):
+        for number in range(per_kind):
             cluster.ensure(cluster.add(f"{kind}-{number}", kind))
     await asyncio.sleep(5)
     assert all(host.service is not None for host in cluster.hosts.values())
 
 
-def well(cluster: Cluster) -> bool:
+def is_healthy(cluster: Cluster) -> bool:
     """Return whether no fault remains in effect, ignoring clocks and releases."""
     log, ledger, elections = cluster.engines.log, cluster.engines.ledger, cluster.elections
     return (
@@ -61,15 +61,15 @@ def well(cluster: Cluster) -> bool:
 
 @pytest.mark.parametrize("name", sorted(FAULTS))
 def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
-    cluster = a_cluster(2)
+    cluster = empty_cluster(2)
     context = FaultContext(cluster, cluster.channel)
 
     async def main() -> None:
-        await with_hosts(cluster)
+        await start_hosts(cluster)
         for number in range(3):
             await FAULTS[name]().happen(context, Random(number))
         await asyncio.sleep(5)
-        assert well(cluster)
+        assert is_healthy(cluster)
         assert name in NEEDS_WORK or context.reached[name]
 
     cluster.loop.run(main())
@@ -79,11 +79,11 @@ def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
 @pytest.mark.parametrize("name", sorted(FAULTS))
 def test_each_fault_cleans_up_when_cancelled(name: str):
     """Crashed hosts are the exception: `calm()` normally restarts them."""
-    cluster = a_cluster(3)
+    cluster = empty_cluster(3)
     context = FaultContext(cluster, cluster.channel)
 
     async def main() -> None:
-        await with_hosts(cluster, 1)
+        await start_hosts(cluster, 1)
         task = asyncio.create_task(FAULTS[name]().happen(context, Random(1)))
         await asyncio.sleep(0.05)
         task.cancel()
@@ -91,19 +91,19 @@ def test_each_fault_cleans_up_when_cancelled(name: str):
         for host in cluster.hosts.values():
             cluster.ensure(host)
         await asyncio.sleep(0)
-        assert well(cluster)
+        assert is_healthy(cluster)
 
     cluster.loop.run(main())
     cluster.loop.dispose()
 
 
-def drawn(only: set[int] | None) -> list[str]:
+def scheduled_strikes(only: set[int] | None) -> list[str]:
     """Return the strikes drawn in 20 seconds. `only` limits which of them are executed."""
-    cluster = a_cluster(5)
+    cluster = empty_cluster(5)
     cluster.channel = UnreliableMailbox(cluster, Random(1))
 
     async def main() -> list[str]:
-        await with_hosts(cluster)
+        await start_hosts(cluster)
         nemesis = Nemesis(cluster, Chance(5).stream("nemesis"), cluster.channel, only)
         nemesis_task = asyncio.create_task(nemesis.rage())
         await asyncio.sleep(20)
@@ -118,16 +118,16 @@ def drawn(only: set[int] | None) -> list[str]:
 
 
 def test_skipping_a_strike_does_not_change_the_schedule():
-    assert drawn(None) == drawn(set()) == drawn({0, 3})
+    assert scheduled_strikes(None) == scheduled_strikes(set()) == scheduled_strikes({0, 3})
 
 
 def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
     failure_modes: set[str] = set()
     for seed in range(12):
-        cluster = a_cluster(seed)
+        cluster = empty_cluster(seed)
 
         async def main(cluster: Cluster = cluster, seed: int = seed) -> dict[str, str]:
-            await with_hosts(cluster, 3)
+            await start_hosts(cluster, 3)
             nemesis = Nemesis(cluster, Chance(seed).stream("nemesis"), cluster.channel)
             nemesis_task = asyncio.create_task(nemesis.rage())
             await asyncio.sleep(5)
@@ -153,7 +153,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
 
 
 def test_make_due_by_shortens_only_long_notice_backoffs():
-    cluster = a_cluster()
+    cluster = empty_cluster()
     notices: Any = cluster.engines.notices
 
     async def main() -> list[int | None]:
@@ -165,7 +165,7 @@ def test_make_due_by_shortens_only_long_notice_backoffs():
         notices.make_due_by(600_000)
         return sorted(entry.due_ms for entry in notices.entries)
 
-    assert on(cluster, main) == [5_000, 600_000]
+    assert run_on_cluster(cluster, main) == [5_000, 600_000]
 
 
 SWEEPS = (
@@ -176,7 +176,7 @@ SWEEPS = (
 SEEDS = 40
 
 
-def with_sites(plan: Plan, sites: Iterable[str]) -> Run:
+def rerun_with_sites(plan: Plan, sites: Iterable[str]) -> Run:
     """Rerun the plan with these fault injection sites always active."""
     return run_plan(replace(plan, sites=tuple((site, 1.0) for site in sites)))
 
@@ -204,7 +204,7 @@ def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
         missed -= set(result.reached)
         sites = [site for site in SITES if f"site {site}" in missed]
         if sites and len(sites) == len(missed):  # some are rare, and need not wait for a lucky seed
-            result = with_sites(result.plan, sites)
+            result = rerun_with_sites(result.plan, sites)
             assert result.complaints == []
             missed -= set(result.reached)
         if not missed and not full:

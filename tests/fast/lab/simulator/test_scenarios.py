@@ -13,7 +13,7 @@ from tests.support.simulator.mutants.catalogue import MUTANTS
 from veltrix.lab.simulator.explore import run, run_plan
 from veltrix.lab.simulator.scenarios import PYTHON, Scenario, ScenarioError, from_text, to_text
 
-KEPT = sorted(SCENARIOS.glob("*.json"))
+SAVED_SCENARIOS = sorted(SCENARIOS.glob("*.json"))
 SEED = 3
 SECONDS = 3.0
 
@@ -26,7 +26,7 @@ def scenario() -> Scenario:
     return Scenario(plan, found="nothing; it is an example")
 
 
-@pytest.mark.parametrize("path", KEPT, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", SAVED_SCENARIOS, ids=lambda path: path.stem)
 def test_saved_regression_scenario_passes(path):
     saved = from_text(path.read_text(encoding="utf-8"), any_python=True)
     assert run_plan(saved.plan).complaints == []
@@ -35,7 +35,7 @@ def test_saved_regression_scenario_passes(path):
 
 
 def test_saved_scenarios_exist():
-    assert KEPT
+    assert SAVED_SCENARIOS
 
 
 def test_scenario_round_trips_and_reproduces_its_run(scenario):

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.domain.partition import NOW_MS, sealed, under_rules
-from tests.support.domain.refunds import paid_conference, recorded
+from tests.support.domain.refunds import paid_conference, record_online_payment
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import InvoiceWish
@@ -32,7 +32,7 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     )
     order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:
-        order = recorded(partition, order, order.total_minor())
+        order = record_online_payment(partition, order, order.total_minor())
     documents, check = MemoryDocuments(), f"{order.id}/{order_of(order)}"
     await documents.add([Document("acme", "invoice_check", check, b"", NOW_MS, due_ms=NOW_MS + due_s * 1000)])
     shop = SimpleNamespace(stored_documents=documents, payments=list)

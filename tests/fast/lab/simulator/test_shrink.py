@@ -9,7 +9,7 @@ from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.lab.simulator.shrink import Shrinker, kind_of
 
 
-def plan() -> Plan:
+def large_plan() -> Plan:
     """Return a 20-second plan with 40 faults, 200 clients and three fault injection sites."""
     return Plan(
         seed=1,
@@ -31,7 +31,7 @@ def test_shrinking_keeps_exactly_what_the_failure_needs():
         )
 
     shrinker = Shrinker(fails)
-    shrunk = shrinker.shrink(plan())
+    shrunk = shrinker.shrink(large_plan())
     assert {strike.number for strike in shrunk.strikes} == needed[0]
     assert {visit.number for visit in shrunk.visits} == needed[1]
     assert {site for site, _ in shrunk.sites} == needed[2]
@@ -40,7 +40,7 @@ def test_shrinking_keeps_exactly_what_the_failure_needs():
 
 
 def test_plan_that_always_fails_shrinks_to_nothing():
-    shrunk = Shrinker(lambda candidate: True).shrink(plan())
+    shrunk = Shrinker(lambda candidate: True).shrink(large_plan())
     assert shrunk.size() == (0, 0)
     assert shrunk.seconds <= 1.01
 
@@ -53,7 +53,7 @@ def test_shrinking_stops_at_the_run_limit_with_a_failing_plan():
         runs += 1
         return len(candidate.visits) > 90
 
-    shrunk = Shrinker(fails, most=10).shrink(plan())
+    shrunk = Shrinker(fails, most=10).shrink(large_plan())
     assert runs == 10
     assert len(shrunk.visits) > 90
 

@@ -15,14 +15,14 @@ import pytest
 from veltrix.lab.simulator.explore import Sweep, explore
 
 BUDGET_S = 10.0
-BASE = 1_000_000
+BASE_SEED = 1_000_000
 SEEDS_MIN = 3
 SECONDS = 10.0
 
 
 @pytest.mark.timeout(900)  # on a busy machine the last seed may take long; nothing is asserted about it
 def test_seed_sweep_finds_no_violations(record_property, full: bool):
-    base = int(time.time()) * 1_000 if full else BASE
+    base = int(time.time()) * 1_000 if full else BASE_SEED
     print("from seed", base)  # noqa: T201 - shown when this fails in any way
     sweep, deadline_s = Sweep(), time.monotonic() + (BUDGET_S if full else 0)
     for result in explore(count(base), SECONDS):

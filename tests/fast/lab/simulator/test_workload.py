@@ -17,7 +17,7 @@ from veltrix.lab.simulator.plans import draw_visits
 from veltrix.lab.simulator.workload import ClientRequest, Workload
 
 
-class Hosts:
+class FakeCluster:
     """A cluster that returns `answers` in order and repeats the last.
 
     `dead` adds a host that never responds.
@@ -27,18 +27,18 @@ class Hosts:
         self.loop = SimulatedLoop(Random(1))
         names = ["alive", "dead"] if dead else ["alive"]
         self.hosts = {name: SimpleNamespace(name=name, kind="registration") for name in names}
-        self.asked_s: list[float] = []
+        self.request_times_s: list[float] = []
         self._answers = list(answers)
 
     async def request(self, _: str, host: Any, *arguments: Any) -> Answered | None:
-        self.asked_s.append(self.loop.time())
+        self.request_times_s.append(self.loop.time())
         if host.name == "dead":
             await asyncio.sleep(arguments[-1])
             return None
         return self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
 
 
-def undecided(cluster: Hosts, count: int) -> Workload:
+def undecided_workload(cluster: FakeCluster, count: int) -> Workload:
     """Return a workload with `count` requests that have no decision yet."""
     clients = Workload(cluster, Dice("1"), {})  # type: ignore[arg-type]  # a fake
     clients.history += [ClientRequest("register", f"key-{number}", "evt", {}, 0.0) for number in range(count)]
@@ -47,8 +47,8 @@ def undecided(cluster: Hosts, count: int) -> Workload:
 
 def test_undecided_requests_are_retried_concurrently():
     """With one of two hosts dead, retrying 400 requests in sequence would take about half an hour."""
-    cluster = Hosts(Answered(201, {}, 0.0), dead=True)
-    clients = undecided(cluster, 400)
+    cluster = FakeCluster(Answered(201, {}, 0.0), dead=True)
+    clients = undecided_workload(cluster, 400)
     cluster.loop.run(clients.ask_again())
     assert all(request.settled for request in clients.history)
     assert cluster.loop.time() < 300
@@ -56,19 +56,19 @@ def test_undecided_requests_are_retried_concurrently():
 
 def test_client_waits_for_retry_after_with_jitter(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(workload, "POLITE_SHARE", 1.0)
-    cluster = Hosts(Answered(503, {}, 3.0), Answered(201, {}, 0.0))
-    cluster.loop.run(undecided(cluster, 1).ask_again())
-    first_s, second_s = cluster.asked_s
+    cluster = FakeCluster(Answered(503, {}, 3.0), Answered(201, {}, 0.0))
+    cluster.loop.run(undecided_workload(cluster, 1).ask_again())
+    first_s, second_s = cluster.request_times_s
     assert 1.5 <= second_s - first_s <= 4.5
 
 
 def test_client_stops_retrying_when_the_workload_ends():
     """The remaining requests are left to `ask_again`."""
-    cluster = Hosts(Answered(503, {}, 0.0))
-    clients = undecided(cluster, 1)
+    cluster = FakeCluster(Answered(503, {}, 0.0))
+    clients = undecided_workload(cluster, 1)
     clients.until_s = 0.1
     cluster.loop.run(clients._ask_until_decided(clients.history[0], most=6))
-    assert len(cluster.asked_s) == 1
+    assert len(cluster.request_times_s) == 1
 
 
 def test_no_visit_is_scheduled_after_the_end_of_the_run():

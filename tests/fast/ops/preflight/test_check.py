@@ -11,14 +11,14 @@ from tests.support.preflight.loopback import LOOPBACK
 from veltrix.ops.preflight import Level, examine
 
 
-def pointing_at(endpoint):
+def config_for_endpoint(endpoint):
     """A configuration whose engines are all at one address."""
     addresses = {"kafka_bootstrap_servers": endpoint, "postgres_hosts": endpoint, "etcd_endpoints": endpoint}
     return configured(**(LOOPBACK | addresses))
 
 
 async def test_unreachable_engines_are_reported():
-    verdict = await examine(pointing_at(f"127.0.0.1:{free_port()}"))
+    verdict = await examine(config_for_endpoint(f"127.0.0.1:{free_port()}"))
     down = {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable", "mail_server"}
     assert codes(verdict.findings) >= down
     assert not verdict.good
@@ -28,14 +28,14 @@ async def test_unreachable_engines_are_reported():
 async def test_unresponsive_engines_time_out_and_are_reported():
     with socket.create_server(("127.0.0.1", 0), backlog=64) as silent_server:
         began_s = time.monotonic()
-        verdict = await examine(pointing_at(f"127.0.0.1:{silent_server.getsockname()[1]}"))
+        verdict = await examine(config_for_endpoint(f"127.0.0.1:{silent_server.getsockname()[1]}"))
         took_s = time.monotonic() - began_s
     assert codes(verdict.findings) >= {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable"}
     assert took_s < 30, "the check must time out, even on a busy machine"
 
 
 async def test_findings_are_unique_and_sorted_by_severity():
-    verdict = await examine(pointing_at(f"127.0.0.1:{free_port()}"))
+    verdict = await examine(config_for_endpoint(f"127.0.0.1:{free_port()}"))
     order = [list(Level).index(finding.level) for finding in verdict.findings]
     assert order == sorted(order)
     assert len(set(verdict.findings)) == len(verdict.findings)

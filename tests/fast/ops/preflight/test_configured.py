@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import codes, configured, describe_findings
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
 from veltrix.config import load
 from veltrix.ops.preflight.check import examine
 from veltrix.ops.preflight.configuration import judge_backups, judge_configuration, judge_open_files
 
-FAR = "192.0.2.7"
+REMOTE_ADDRESS = "192.0.2.7"
 
 
 def test_baseline_configuration_has_no_findings():
@@ -21,12 +21,12 @@ def test_baseline_configuration_has_no_findings():
 @pytest.mark.parametrize(
     ("variables", "code", "shown"),
     [
-        ({"http_host": FAR, "http_public_url": None}, "http_in_clear", FAR),
+        ({"http_host": REMOTE_ADDRESS, "http_public_url": None}, "http_in_clear", REMOTE_ADDRESS),
         ({"http_public_url": "http://tickets.example.org"}, "public_url", "http://tickets.example.org"),
         ({"http_public_url": None}, "public_url", "not set"),
         ({"http_trusted_proxies": None}, "trusted_proxies", "none"),
         ({"http_trusted_proxies": "10.0.0.0/24"}, "trusted_proxies", "10.0.0.0/24"),
-        ({"operations_host": FAR}, "operations_open", FAR),
+        ({"operations_host": REMOTE_ADDRESS}, "operations_open", REMOTE_ADDRESS),
         ({"notification_channel": "spool"}, "nobody_told", "spool"),
         ({"smtp_security": "none"}, "smtp_in_clear", "none"),
         ({"notification_lease": "40 s"}, "notice_lease", "40 s against 30 s + 10 s"),
@@ -67,7 +67,9 @@ def test_baseline_configuration_has_no_findings():
 def test_each_flaw_is_reported_with_value_reason_and_remedy(variables, code, shown):
     findings = list(judge_configuration(configured(**variables).config))
     assert code in codes(findings)
-    assert any(shown in description for description in about(findings, code)), about(findings, code)
+    assert any(shown in description for description in describe_findings(findings, code)), describe_findings(
+        findings, code
+    )
     assert all(finding.why and finding.remedy for finding in findings)
     assert "pw" not in str(findings).replace("pwd", "")
 

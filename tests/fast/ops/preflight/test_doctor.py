@@ -38,7 +38,7 @@ def test_expired_certificate_fails_and_expiring_one_warns(left_s, state):
     assert bool(result.remedy) == (state is not State.OK)
 
 
-def certificate(expires_at: datetime) -> bytes:
+def self_signed_pem(expires_at: datetime) -> bytes:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test")])
     signed = (
@@ -57,7 +57,7 @@ def certificate(expires_at: datetime) -> bytes:
 def test_certificate_bundle_expires_with_its_earliest_certificate(tmp_path: Path):
     soon, late = datetime(2031, 1, 1, tzinfo=UTC), datetime(2032, 1, 1, tzinfo=UTC)
     file = tmp_path / "ca.pem"
-    file.write_bytes(certificate(late) + certificate(soon))
+    file.write_bytes(self_signed_pem(late) + self_signed_pem(soon))
     assert not_after_s(file) == soon.timestamp()
     file.write_bytes(b"no certificate")
     with pytest.raises(ValueError, match=r".+"):

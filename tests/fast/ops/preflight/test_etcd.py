@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.patroni import patroni_of
 from veltrix.adapters.etcd.inspection import Inspection, Member, Server
 from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
@@ -41,7 +41,7 @@ def test_each_etcd_flaw_is_reported(cluster, code, shown):
     assert list(judge_etcd(config, cluster_of(*map(member, range(3))))) == []
     findings = list(judge_etcd(config, cluster))
     assert codes(findings) == {code}
-    assert shown in about(findings, code)[0]
+    assert shown in describe_findings(findings, code)[0]
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.preflight.fitting import FLAWLESS, about, configured
+from tests.support.preflight.fitting import FLAWLESS, configured, describe_findings
 from veltrix.config import load
 from veltrix.ops.preflight.configuration import judge_files
 
@@ -14,7 +14,9 @@ def test_configuration_with_a_password_must_be_private(tmp_path, mode):
     environ = {name: value for name, value in FLAWLESS.items() if "KAFKA_PASSWORD" not in name}
     file.chmod(mode)
     findings = list(judge_files(load(file, environ=environ)))
-    assert about(findings, "readable_secret") == [f"{file} (contains kafka.password): mode {mode:04o}"]
+    assert describe_findings(findings, "readable_secret") == [
+        f"{file} (contains kafka.password): mode {mode:04o}"
+    ]
     assert f"chmod 600 {file}" in findings[0].remedy
     assert "hunter2" not in str(findings)
     file.chmod(0o600)
@@ -49,7 +51,7 @@ def test_key_and_password_files_must_be_private(tmp_path, variable, key):
         overrides["smtp_username"] = "me"
     file.chmod(0o644)
     loaded = configured(None, **overrides)
-    assert about(judge_files(loaded), "readable_secret") == [f"{file} ({key}): mode 0644"]
+    assert describe_findings(judge_files(loaded), "readable_secret") == [f"{file} ({key}): mode 0644"]
     file.chmod(0o600)
     assert list(judge_files(loaded)) == []
 
@@ -59,4 +61,4 @@ def test_single_machine_data_directory_must_be_private(tmp_path):
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
     tmp_path.chmod(0o755)
     findings = judge_files(configured(data_directory=str(tmp_path), **engines))
-    assert about(findings, "readable_secret") == [f"{tmp_path} (data.directory): mode 0755"]
+    assert describe_findings(findings, "readable_secret") == [f"{tmp_path} (data.directory): mode 0755"]

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import about, codes, configured
-from tests.support.preflight.kafka import cluster_of, judged
+from tests.support.preflight.fitting import codes, configured, describe_findings
+from tests.support.preflight.kafka import cluster_of, kafka_findings
 from veltrix.adapters.kafka.inspection import Node
 
 
@@ -22,20 +22,22 @@ from veltrix.adapters.kafka.inspection import Node
 )
 def test_insecure_or_outdated_broker_is_reported(setting, value, code):
     config = configured().config
-    assert judged(cluster_of(config)) == []
-    assert codes(judged(cluster_of(config, **{setting: value}))) == {code}
+    assert kafka_findings(cluster_of(config)) == []
+    assert codes(kafka_findings(cluster_of(config, **{setting: value}))) == {code}
 
 
 def test_under_replicated_topic_is_reported():
     cluster = cluster_of(configured().config)
     assert cluster.topics is not None
     lagging = replace(cluster.topics.commands, in_sync=2)
-    findings = judged(replace(cluster, topics=replace(cluster.topics, commands=lagging)))
-    assert about(findings, "under_replicated") == ["copies in sync of veltrix.commands: 2 of 3"]
+    findings = kafka_findings(replace(cluster, topics=replace(cluster.topics, commands=lagging)))
+    assert describe_findings(findings, "under_replicated") == ["copies in sync of veltrix.commands: 2 of 3"]
 
 
 def test_unreachable_broker_is_reported_with_the_reason():
     cluster = cluster_of(configured().config)
     nodes = (Node(1, "internal:9092", "Connection refused"), *cluster.nodes[1:])
-    findings = judged(replace(cluster, nodes=nodes))
-    assert about(findings, "kafka_unreachable") == ["broker 1 (internal:9092): Connection refused"]
+    findings = kafka_findings(replace(cluster, nodes=nodes))
+    assert describe_findings(findings, "kafka_unreachable") == [
+        "broker 1 (internal:9092): Connection refused"
+    ]

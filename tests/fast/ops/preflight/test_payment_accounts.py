@@ -9,8 +9,8 @@ import pytest
 
 from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Fault
-from tests.support.house import a_house
-from tests.support.payments.shop import TERMS, begun, bought
+from tests.support.payments.shop import TERMS, create_held_order, start_online_payment
+from tests.support.platform import running_platform
 from tests.support.serving import served_app
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -26,22 +26,25 @@ def double():
     server.close()
 
 
-async def examined(double, monkeypatch, afterwards=None, **account):
+async def examine_account(double, monkeypatch, afterwards=None, **account):
     """Save an account, run `afterwards`, and return the doctor's {check name: (state, message)}."""
     provider = {"stripe": Stripe(double.url)}
-    async with a_house(payment_providers=provider) as house, served_app(house.service.app) as url:
+    async with (
+        running_platform(payment_providers=provider) as platform,
+        served_app(platform.service.app) as url,
+    ):
         body = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
-        assert (await house.organizer.put("/v1/payment-account", json=body | account)).is_success
+        assert (await platform.organizer.put("/v1/payment-account", json=body | account)).is_success
         double.endpoint = double.endpoint or f"{url}/payment-notices/stripe/acme"
         if afterwards:
-            await afterwards(house)
+            await afterwards(platform)
 
         @asynccontextmanager
         async def documents(_):
-            yield house.documents
+            yield platform.documents
 
         monkeypatch.setattr(payment_accounts, "documents", documents)
-        monkeypatch.setattr(payment_accounts, "links_signer", lambda _: house.signer)
+        monkeypatch.setattr(payment_accounts, "links_signer", lambda _: platform.signer)
         monkeypatch.setattr(
             payment_accounts, "payment_providers_of", lambda _: {"stripe": Stripe(double.url)}
         )
@@ -52,45 +55,47 @@ async def examined(double, monkeypatch, afterwards=None, **account):
     return {result.name: (result.state, result.said) for result in results}
 
 
-async def sell(house, double):
+async def sell(platform, double):
     """Sell a ticket, and deliver its webhook."""
-    await house.adopted()
-    _, link = await bought(house, await house.open_event(**TERMS))
-    assert double.pay((await begun(house, link))["url"].rpartition("/")[2])
+    await platform.adopted()
+    _, link = await create_held_order(platform, await platform.open_event(**TERMS))
+    assert double.pay((await start_online_payment(platform, link))["url"].rpartition("/")[2])
     _, headers, body = double.notices.pop()
-    await house.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
+    await platform.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
 
 
 async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monkeypatch):
-    results = await examined(double, monkeypatch, notice_secret="whsec_WRONG")
+    results = await examine_account(double, monkeypatch, notice_secret="whsec_WRONG")
     assert results["notices for acme"][0] is State.SKIPPED
 
-    async def sell_and_save(house):
+    async def sell_and_save(platform):
         async def saved(**changes):
-            response = await house.organizer.put("/v1/payment-account", json={"provider": "stripe"} | changes)
+            response = await platform.organizer.put(
+                "/v1/payment-account", json={"provider": "stripe"} | changes
+            )
             return response.json()["notice_secret_check"]
 
-        await sell(house, double)
+        await sell(platform, double)
         assert await saved() == "refused"
         assert await saved(notice_secret=double.signing_secret) == "not_checked"
-        await sell(house, double)
-        await house.public.post("/payment-notices/stripe/acme", content=b"junk")
+        await sell(platform, double)
+        await platform.public.post("/payment-notices/stripe/acme", content=b"junk")
         assert await saved() == "accepted"
         double.signing_secret = "whsec_rolled"
-        await sell(house, double)
+        await sell(platform, double)
 
-    results = await examined(double, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
+    results = await examine_account(double, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
     assert results["notices for acme"][0] is State.FAILED
 
 
 async def test_key_without_refund_permission_is_refused_and_reported(double, monkeypatch):
 
-    async def take_permission(house):
+    async def take_permission(platform):
         double.read_only_resources = ("refunds",)
-        response = await house.organizer.put("/v1/payment-account", json=double.account)
+        response = await platform.organizer.put("/v1/payment-account", json=double.account)
         assert response.is_client_error and "rak_refunds_write" in response.text
 
-    state, message = (await examined(double, monkeypatch, take_permission))["Stripe account of acme"]
+    state, message = (await examine_account(double, monkeypatch, take_permission))["Stripe account of acme"]
     assert state is State.FAILED and "rak_refunds_write" in message
     assert "lacks a permission" in message
 
@@ -98,8 +103,8 @@ async def test_key_without_refund_permission_is_refused_and_reported(double, mon
 async def test_lost_probe_response_does_not_block_saving(double):
     double.faults.extend([Fault.LOST] * 20)
     adapter = Stripe(double.url)
-    async with a_house(payment_providers={"stripe": adapter}) as house:
-        response = await house.organizer.put("/v1/payment-account", json=double.account)
+    async with running_platform(payment_providers={"stripe": adapter}) as platform:
+        response = await platform.organizer.put("/v1/payment-account", json=double.account)
     await adapter.close_connections()
     assert response.is_success, response.text
     assert len(double.faults) < 20
@@ -108,16 +113,16 @@ async def test_lost_probe_response_does_not_block_saving(double):
 async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch):
     with closing(mollie.MollieDouble()) as double:
         providers = {"mollie": Mollie(double.url)}
-        async with a_house(payment_providers=providers) as house:
-            monkeypatch.setattr(payment_accounts, "documents", lambda _: nullcontext(house.documents))
-            monkeypatch.setattr(payment_accounts, "links_signer", lambda _: house.signer)
+        async with running_platform(payment_providers=providers) as platform:
+            monkeypatch.setattr(payment_accounts, "documents", lambda _: nullcontext(platform.documents))
+            monkeypatch.setattr(payment_accounts, "links_signer", lambda _: platform.signer)
             monkeypatch.setattr(
                 payment_accounts, "payment_providers_of", lambda _: {"mollie": Mollie(double.url)}
             )
 
             async def save(token):
                 body = double.account | {"books_secret": token}
-                return await house.organizer.put("/v1/payment-account", json=body)
+                return await platform.organizer.put("/v1/payment-account", json=body)
 
             async def states():
                 return [result.state for result in await payment_accounts.examine_payment_accounts(None)]
@@ -133,7 +138,7 @@ async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch)
 
 
 async def test_working_account_passes_all_checks(double, monkeypatch):
-    results = await examined(double, monkeypatch, lambda house: sell(house, double))
+    results = await examine_account(double, monkeypatch, lambda platform: sell(platform, double))
     assert {state for state, _ in results.values()} == {State.OK}
     assert list(results) == ["Stripe account of acme", "webhook of acme", "notices for acme"]
     assert "for real payments" in results["Stripe account of acme"][1]
@@ -142,11 +147,11 @@ async def test_working_account_passes_all_checks(double, monkeypatch):
 async def test_bad_webhook_endpoint_and_missing_secret_are_reported(double, monkeypatch):
     double.read_only_resources = ("webhook_endpoints",)
     double.endpoint_status = "disabled"
-    results = await examined(double, monkeypatch, notice_secret="")
+    results = await examine_account(double, monkeypatch, notice_secret="")
     assert (results["webhook of acme"][0], results["notices for acme"][0]) == (State.FAILED, State.FAILED)
     assert "disabled" in results["webhook of acme"][1]
     double.endpoint = "http://elsewhere.example/"
-    assert "has none for" in (await examined(double, monkeypatch))["webhook of acme"][1]
+    assert "has none for" in (await examine_account(double, monkeypatch))["webhook of acme"][1]
 
 
 async def test_unavailable_provider_fails_the_check(double, monkeypatch):
@@ -159,5 +164,5 @@ async def test_unavailable_provider_fails_the_check(double, monkeypatch):
             double.answer = lambda _: (503, {})
 
     monkeypatch.setattr(Stripe, "check", check_then_fail)
-    state, message = (await examined(double, monkeypatch))["Stripe account of acme"]
+    state, message = (await examine_account(double, monkeypatch))["Stripe account of acme"]
     assert state is State.FAILED and "does not answer" in message

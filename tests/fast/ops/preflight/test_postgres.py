@@ -7,28 +7,32 @@ from dataclasses import replace
 import pytest
 
 from tests.support.preflight.fitting import codes
-from tests.support.preflight.postgres import FLAWLESS, STANDBY, judged
+from tests.support.preflight.postgres import FLAWLESS, STANDBY, postgres_findings
 from veltrix.ops.preflight.postgres import judge_postgres
 
 
 @pytest.mark.parametrize("names", ["*", "pg-2, pg-3", "2 (pg-2, pg-3, pg-4)", 'first 1 ("PG-2", pg-3)'])
 def test_every_synchronous_standby_names_syntax_is_parsed(names):
-    assert {finding.level.value for finding in judged(synchronous_standby_names=names)} <= {"advice"}
+    assert {finding.level.value for finding in postgres_findings(synchronous_standby_names=names)} <= {
+        "advice"
+    }
 
 
 def test_each_server_flaw_is_reported():
     assert codes(judge_postgres([STANDBY], "ledger")) == {"postgres_primary"}
     two_primaries = [FLAWLESS, replace(FLAWLESS, address="pg-2:5432")]
     assert codes(judge_postgres(two_primaries, "ledger")) == {"postgres_primary"}
-    assert codes(judged(replace(FLAWLESS, version=14))) == {"postgres_version"}
-    assert codes(judged(replace(FLAWLESS, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {"clock_skew"}
-    assert codes(judged(replace(FLAWLESS, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
-    assert codes(judged(replace(FLAWLESS, weak_rules=("host all all 10.0.0.0/8 trust",)))) == {
+    assert codes(postgres_findings(replace(FLAWLESS, version=14))) == {"postgres_version"}
+    assert codes(postgres_findings(replace(FLAWLESS, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {
+        "clock_skew"
+    }
+    assert codes(postgres_findings(replace(FLAWLESS, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
+    assert codes(postgres_findings(replace(FLAWLESS, weak_rules=("host all all 10.0.0.0/8 trust",)))) == {
         "postgres_weak_login"
     }
-    assert codes(judged(replace(FLAWLESS, standbys=()))) == {"single_replica", "sync_standbys"}
+    assert codes(postgres_findings(replace(FLAWLESS, standbys=()))) == {"single_replica", "sync_standbys"}
 
 
 def test_skew_beyond_the_log_time_tolerance_is_a_danger():
-    (finding,) = judged(replace(FLAWLESS, clock_ahead_s=9.0))
+    (finding,) = postgres_findings(replace(FLAWLESS, clock_ahead_s=9.0))
     assert (finding.level.value, finding.value) == ("danger", "9.0 s ahead of this machine's")

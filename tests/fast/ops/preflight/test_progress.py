@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.processing.bench import Bench
+from tests.support.processing.bench import ProcessingHarness
 from veltrix.ops.findings import State
 from veltrix.ops.progress import LOOKS, Standing, judge_progress, standing
 from veltrix.ops.records import skip_record
@@ -13,7 +13,7 @@ from veltrix.ports.ledger import Term
 
 async def test_only_the_stalled_partition_is_reported():
     """Partition 0 is idle, 1 is stalled, and 2 lags but makes progress."""
-    bench = Bench(partitions=3)
+    bench = ProcessingHarness(partitions=3)
     for partition in (1, 2):
         await bench.append(*[b"garbage"] * (LOOKS + 5), partition=partition)
     original_head = bench.ledger.head
@@ -35,13 +35,13 @@ async def test_only_the_stalled_partition_is_reported():
     assert "veltrix record skip 1 0" in result.remedy
 
 
-async def decide_one(bench: Bench, partition: int) -> None:
+async def decide_one(bench: ProcessingHarness, partition: int) -> None:
     """Decide the next record of a partition."""
     head = await bench.ledger.take_over(partition, Term(1, 1), "owner", bench.log.identity)
     await skip_record(bench.log, bench.ledger, partition, head.next_offset, "")
 
 
 async def test_idle_partitions_pass_without_waiting():
-    bench = Bench(partitions=3)
+    bench = ProcessingHarness(partitions=3)
     stalled = await standing(bench.log, bench.ledger, look_s=3_600)
     assert [result.state for result in judge_progress(stalled)] == [State.OK]

@@ -7,7 +7,7 @@ import pytest
 from tests.support.console.browsing import signed_in
 from tests.support.draws import open_draw
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import Buyer, a_restored_shop
+from tests.support.payments.restores import Buyer, restorable_shop
 
 
 async def status(shop, event):
@@ -17,15 +17,15 @@ async def status(shop, event):
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
 @in_simulated_time
 async def test_only_the_event_with_a_lost_payment_is_paused(provider):
-    async with a_restored_shop(provider) as shop:
-        other = await shop.house.open_event(slug="other", title="Other", payment={"online": {}})
+    async with restorable_shop(provider) as shop:
+        other = await shop.platform.open_event(slug="other", title="Other", payment={"online": {}})
         backup = await shop.back_up()
         await shop.buy("Ada")
         report = await shop.restore(backup, pauses=True)
         assert {item.kind for item in report.open_items} == {"unknown_payment", "paused_sales"}
         await shop.start()
         assert (await status(shop, shop.event), await status(shop, other)) == ("closed", "open")
-        browser = await signed_in(shop.house, shop._members)
+        browser = await signed_in(shop.platform, shop._members)
         assert "Paused sales" in await browser.open("/console/restore")
         form = {"csrf": browser.hidden()["csrf"], "resume_sales": shop.event}
         await browser.client.post("/console/restore", data=form)
@@ -37,8 +37,8 @@ async def test_only_the_event_with_a_lost_payment_is_paused(provider):
 @in_simulated_time
 async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
     """Each payment pauses sales only once, however often it is reconciled."""
-    async with a_restored_shop(provider) as shop:
-        other = await shop.house.open_event(slug="other", title="Other", payment={"online": {}})
+    async with restorable_shop(provider) as shop:
+        other = await shop.platform.open_event(slug="other", title="Other", payment={"online": {}})
         backup = await shop.back_up()
         buyers = [await shop.check_out(await shop.order(name)) for name in ("Ada", "Ben")]
         assert not (await shop.restore(backup, pauses=True)).open_items
@@ -48,20 +48,20 @@ async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
             assert (await status(shop, shop.event), await status(shop, other)) == ("closed", "open")
             assert "paused_sales" in await shop.tasks()
             await shop.post("/v1/restore/resolve", resume_sales=[shop.event])
-            await shop.house.service.base.stores.unaccounted.compare_again("acme", shop.clock.now_ms())
+            await shop.platform.service.base.stores.unaccounted.compare_again("acme", shop.clock.now_ms())
             await shop.settle()
             assert await status(shop, shop.event) == "open"
 
 
 @in_simulated_time
 async def test_organizer_can_add_a_lost_buyer_while_public_sales_are_paused():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup = await shop.back_up()
         lost = await shop.buy("Ada")
         await shop.restore(backup, pauses=True)
         await shop.start()
-        assert (await shop.house.register(shop.event)).status_code == 409
-        browser = await signed_in(shop.house, shop._members)
+        assert (await shop.platform.register(shop.event)).status_code == 409
+        browser = await signed_in(shop.platform, shop._members)
         await browser.open(f"/console/events/{shop.event}/add")
         await browser.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
         added, (item,) = Buyer(browser.page.url.path.rpartition("/")[2], ""), await shop.unaccounted()
@@ -73,7 +73,7 @@ async def test_organizer_can_add_a_lost_buyer_while_public_sales_are_paused():
 
 @in_simulated_time
 async def test_sales_are_paused_if_the_provider_is_unreachable():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup, shop.reachable = await shop.back_up(), False
         await shop.restore(backup, pauses=True)
         await shop.start()
@@ -85,17 +85,17 @@ async def test_sales_are_paused_if_the_provider_is_unreachable():
 
 @in_simulated_time
 async def test_draw_that_closed_since_the_backup_waits_for_the_organizer():
-    async with a_restored_shop() as shop:
-        draw = await open_draw(shop.house, beacon=False, slug="draw")
+    async with restorable_shop() as shop:
+        draw = await open_draw(shop.platform, beacon=False, slug="draw")
         await draw.enter("Ada")
         backup = await shop.back_up()
         await asyncio.sleep(660)
         assert [item.kind for item in (await shop.restore(backup, pauses=True)).open_items] == ["paused_draw"]
         await shop.start()
         await asyncio.sleep(120)
-        assert (await shop.house.ledger.event(draw.event)).event.draw is None
-        browser = await signed_in(shop.house, shop._members)
+        assert (await shop.platform.ledger.event(draw.event)).event.draw is None
+        browser = await signed_in(shop.platform, shop._members)
         assert "1 entrant gets the result" in await browser.open("/console/restore")
         await browser.send({})
         await asyncio.sleep(120)
-        assert (await shop.house.ledger.event(draw.event)).event.draw.finished_ms
+        assert (await shop.platform.ledger.event(draw.event)).event.draw.finished_ms

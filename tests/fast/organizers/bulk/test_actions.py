@@ -7,33 +7,33 @@ from dataclasses import replace
 
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, person
-from tests.support.organizers.bulk_actions import PAID, carried_out, registered
+from tests.support.organizers.bulk_actions import PAID, register_people, run_bulk_job
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 
 
-async def previewed(house, event, action, **people):
+async def preview_action(platform, event, action, **people):
     """Create a bulk action and return its job, which is in the preview state."""
     body = {"action": action, "people": people}
-    response = await house.organizer.post(f"/v1/events/{event}/actions", json=body)
+    response = await platform.organizer.post(f"/v1/events/{event}/actions", json=body)
     assert response.status_code == 201, response.text
     assert response.json()["status"] == "preview"
     return response.json()
 
 
 async def test_action_skips_registrations_added_or_changed_since_the_preview():
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        ids = await registered(house, event, "Ada", "Bob", "Cleo")
-        job = await previewed(house, event, "cancel", status="confirmed")
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        ids = await register_people(platform, event, "Ada", "Bob", "Cleo")
+        job = await preview_action(platform, event, "cancel", status="confirmed")
         assert (job["total"], job["done"], job["order"]["action"]) == (3, 0, "cancel")
-        preview_rows = (await house.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
+        preview_rows = (await platform.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
         assert [(row["name"], row["result"]) for row in preview_rows] == [
             (n, "meant") for n in ("Ada", "Bob", "Cleo")
         ]
-        ids |= await registered(house, event, "Dora")
-        await house.organizer.patch(f"/v1/registrations/{ids['Bob']}", json={"contact": {"name": "Bo"}})
-        finished_job, report = await carried_out(house, job)
+        ids |= await register_people(platform, event, "Dora")
+        await platform.organizer.patch(f"/v1/registrations/{ids['Bob']}", json={"contact": {"name": "Bo"}})
+        finished_job, report = await run_bulk_job(platform, job)
         assert (finished_job["status"], finished_job["counts"]) == ("done", {"done": 2, "changed": 1})
         assert [(row["name"], row["result"]) for row in report] == [
             ("Ada", "done"),
@@ -46,10 +46,10 @@ async def test_action_skips_registrations_added_or_changed_since_the_preview():
             "Cleo": "cancelled",
             "Dora": "confirmed",
         }.items():
-            view = (await house.organizer.get(f"/v1/registrations/{ids[name]}")).json()
+            view = (await platform.organizer.get(f"/v1/registrations/{ids[name]}")).json()
             assert view["registration"]["status"] == status, name
-        csv = await house.organizer.get(f"/v1/jobs/{job['id']}/report?format=excel&result=changed")
-        workbook = await house.organizer.get(f"/v1/jobs/{job['id']}/report?format=xlsx&result=changed")
+        csv = await platform.organizer.get(f"/v1/jobs/{job['id']}/report?format=excel&result=changed")
+        workbook = await platform.organizer.get(f"/v1/jobs/{job['id']}/report?format=xlsx&result=changed")
         rows = CalamineWorkbook.from_filelike(io.BytesIO(workbook.content)).get_sheet_by_index(0).to_python()
         assert ",".join(map(str, rows[0])) == csv.text.splitlines()[0].lstrip("\ufeff")
         assert len(rows) == len(csv.text.splitlines())
@@ -57,50 +57,52 @@ async def test_action_skips_registrations_added_or_changed_since_the_preview():
 
 
 async def test_bulk_actions_record_payments_send_tickets_and_check_in():
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        ids = await registered(house, event, "Ada", "Bob")
-        await house.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 400})
-        job = await previewed(house, event, "confirm", payment="due")
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        ids = await register_people(platform, event, "Ada", "Bob")
+        await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 400})
+        job = await preview_action(platform, event, "confirm", payment="due")
         assert job["record_minor"] == 1600
-        finished_job, _ = await carried_out(house, job)
+        finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 2}
-        view = (await house.organizer.get(f"/v1/registrations/{ids['Ada']}")).json()["registration"]
+        view = (await platform.organizer.get(f"/v1/registrations/{ids['Ada']}")).json()["registration"]
         assert view["payment"]["paid_minor"] == 1000
-        assert (await previewed(house, event, "confirm"))["total"] == 0
-        finished_job, _ = await carried_out(house, await previewed(house, event, "send_tickets", q="ada"))
+        assert (await preview_action(platform, event, "confirm"))["total"] == 0
+        finished_job, _ = await run_bulk_job(
+            platform, await preview_action(platform, event, "send_tickets", q="ada")
+        )
         assert finished_job["counts"] == {"done": 1}
-        assert len(await house.notification_settings.actions(0, 9)) == 1
-        finished_job, _ = await carried_out(house, await previewed(house, event, "check_in"))
+        assert len(await platform.notification_settings.actions(0, 9)) == 1
+        finished_job, _ = await run_bulk_job(platform, await preview_action(platform, event, "check_in"))
         assert finished_job["counts"] == {"done": 2}
-        view = (await house.organizer.get(f"/v1/registrations/{ids['Bob']}")).json()["registration"]
+        view = (await platform.organizer.get(f"/v1/registrations/{ids['Bob']}")).json()["registration"]
         assert view["seats"][0]["checked_in_at"]
 
 
 async def test_tag_is_added_to_and_removed_from_matching_registrations():
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada", "Bob")
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada", "Bob")
         for action, expected_total in (("add_tag", 1), ("remove_tag", 0)):
             body = {"action": action, "people": {"q": "ada"}, "tag": "speaker"}
-            job = (await house.organizer.post(f"/v1/events/{event}/actions", json=body)).json()
-            assert (await carried_out(house, job))[0]["counts"] == {"done": 1}
-            tagged = await house.organizer.get(f"/v1/events/{event}/registrations?tag=speaker")
+            job = (await platform.organizer.post(f"/v1/events/{event}/actions", json=body)).json()
+            assert (await run_bulk_job(platform, job))[0]["counts"] == {"done": 1}
+            tagged = await platform.organizer.get(f"/v1/events/{event}/registrations?tag=speaker")
             assert tagged.json()["total"] == expected_total
-        response = await house.organizer.post(f"/v1/events/{event}/actions", json={"action": "add_tag"})
+        response = await platform.organizer.post(f"/v1/events/{event}/actions", json={"action": "add_tag"})
         assert response.json()["errors"][0]["field"] == "/tag"
 
 
 async def test_refusal_is_reported_and_viewers_cannot_start_actions():
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada")
-        job = await previewed(house, event, "check_in", q="ada")
-        await house.organizer.post(f"/v1/events/{event}/cancel")
-        finished_job, report = await carried_out(house, job)
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada")
+        job = await preview_action(platform, event, "check_in", q="ada")
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        finished_job, report = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"refused": 1}
         assert report[0]["explanation"] == "The event is cancelled"
-        viewer = house.client(await house.new_key("read"))
+        viewer = platform.client(await platform.new_key("read"))
         response = await viewer.post(f"/v1/events/{event}/actions", json={"action": "cancel"})
         assert response.status_code == 403
 
@@ -109,11 +111,11 @@ async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        ids = await registered(house, event, "Ada", "Bob", "Cleo")
-        job = await previewed(house, event, "confirm")
-        jobs, pending_crashes = house.service.jobs, [True, True]
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        ids = await register_people(platform, event, "Ada", "Bob", "Cleo")
+        job = await preview_action(platform, event, "confirm")
+        jobs, pending_crashes = platform.service.jobs, [True, True]
         kind = jobs.kinds["action"]
 
         async def crashing_step(context):
@@ -124,11 +126,13 @@ async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
             return progress
 
         jobs.register(replace(kind, step=crashing_step))
-        finished_job, report = await carried_out(house, job)
+        finished_job, report = await run_bulk_job(platform, job)
         assert not pending_crashes
         assert (finished_job["done"], finished_job["counts"], len(report)) == (3, {"done": 3}, 3)
         for registration_id in ids.values():
-            view = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"]
+            view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+                "registration"
+            ]
             assert view["payment"]["paid_minor"] == 1000
 
 
@@ -144,106 +148,108 @@ WORKSHOPS = {
 }  # fmt: skip
 
 
-async def with_workshop(house, event, *names):
+async def register_for_workshop(platform, event, *names):
     """Create paid registrations with the workshop add-on and return their ids by name."""
     seats = [{"category": "std", "addons": ["rust"]}]
     ids = {}
     for name in names:
-        registration = (await house.register(event, person(name) | {"seats": seats})).json()["registration"]
+        registration = (await platform.register(event, person(name) | {"seats": seats})).json()[
+            "registration"
+        ]
         ids[name] = registration["id"]
-        await house.organizer.post(
+        await platform.organizer.post(
             f"/v1/registrations/{registration['id']}/payments", json={"amount_minor": 4000}
         )
     return ids
 
 
-async def ended(house, event, **params):
+async def preview_workshop_action(platform, event, **params):
     """Create a bulk action on the workshop's tickets and return its job."""
     body = {"category": "rust", **params}
-    response = await house.organizer.post(f"/v1/events/{event}/actions", json=body)
+    response = await platform.organizer.post(f"/v1/events/{event}/actions", json=body)
     assert response.status_code == 201, response.text
     return response.json()
 
 
 async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
-    async with a_house() as house:
-        event = await house.open_event(**WORKSHOPS)
-        ids = await with_workshop(house, event, "Ada", "Bob", "Cleo")
-        await house.register(event, person("Dan"))
-        job = await ended(house, event, action="cancel_tickets")
+    async with running_platform() as platform:
+        event = await platform.open_event(**WORKSHOPS)
+        ids = await register_for_workshop(platform, event, "Ada", "Bob", "Cleo")
+        await platform.register(event, person("Dan"))
+        job = await preview_workshop_action(platform, event, action="cancel_tickets")
         assert (job["total"], job["give_back_minor"]) == (3, 6000), "Cleo waits, and has paid for nothing yet"
-        finished_job, _ = await carried_out(house, job)
+        finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 3}
         for registration_id in ids.values():
-            seats = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            seats = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["seats"]
             assert [seat["status"] for seat in seats] == ["active", "cancelled"]
-        late = await house.register(
+        late = await platform.register(
             event, person("Eve") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
         assert late.status_code == 409
 
 
 async def test_moving_workshop_tickets_applies_the_new_price():
-    async with a_house() as house:
-        event = await house.open_event(**WORKSHOPS)
-        ids = await with_workshop(house, event, "Ada", "Bob")
-        job = await ended(house, event, action="move_tickets", to="go")
+    async with running_platform() as platform:
+        event = await platform.open_event(**WORKSHOPS)
+        ids = await register_for_workshop(platform, event, "Ada", "Bob")
+        job = await preview_workshop_action(platform, event, action="move_tickets", to="go")
         assert job["give_back_minor"] == 2000
-        finished_job, _ = await carried_out(house, job)
+        finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 2}
         for registration_id in ids.values():
-            seats = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            seats = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["seats"]
             assert [seat["category"] for seat in seats] == ["std", "go"]
 
 
 async def test_invalid_source_or_target_ticket_type_is_refused():
-    async with a_house() as house:
-        event = await house.open_event(**WORKSHOPS)
+    async with running_platform() as platform:
+        event = await platform.open_event(**WORKSHOPS)
         for params, field in (
             ({"action": "cancel_tickets", "category": "java"}, "/category"),
             ({"action": "move_tickets", "category": "rust", "to": "std"}, "/to"),
             ({"action": "move_tickets", "category": "rust", "to": "rust"}, "/to"),
         ):
-            response = await house.organizer.post(f"/v1/events/{event}/actions", json=params)
+            response = await platform.organizer.post(f"/v1/events/{event}/actions", json=params)
             assert response.status_code == 422, response.text
             assert response.json()["errors"][0]["field"] == field
 
 
 async def test_a_stopped_job_keeps_no_search_terms():
     """A search term may be a name, and an erasure does not look into jobs."""
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada")
-        path = f"/v1/jobs/{(await previewed(house, event, 'cancel', q='ada'))['id']}"
-        await house.organizer.delete(path)
-        job = (await house.organizer.get(path)).json()
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada")
+        path = f"/v1/jobs/{(await preview_action(platform, event, 'cancel', q='ada'))['id']}"
+        await platform.organizer.delete(path)
+        job = (await platform.organizer.get(path)).json()
         assert (job["status"], job["order"]["people"]) == ("stopped", {})
 
 
 async def test_pinned_rules_refuse_jobs_that_the_previous_release_cannot_run(monkeypatch):
     """After a rollback, release 0.7.0 carries out these jobs."""
-    async with a_house(rules_version=10) as house:
-        event = await house.open_event(**WORKSHOPS)
+    async with running_platform(rules_version=10) as platform:
+        event = await platform.open_event(**WORKSHOPS)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-        job = await ended(house, event, action="cancel_tickets")
+        job = await preview_workshop_action(platform, event, action="cancel_tickets")
         assert job["order"]["people"]["status"] == "confirmed,held,waitlisted"
         for overrides in ({"people": {"status": "confirmed,applied"}}, {"note": "Sorry"}):
             body = {"action": "cancel"} | overrides
-            refused = await house.organizer.post(f"/v1/events/{event}/actions", json=body)
+            refused = await platform.organizer.post(f"/v1/events/{event}/actions", json=body)
             assert refused.json().get("type", "").endswith("upgrade_in_progress"), overrides
 
 
 async def test_a_job_can_be_begun_while_its_preview_is_being_made(monkeypatch):
     """A busy server responds before the preview is ready."""
     monkeypatch.setattr(limits, "JOB_PREVIEW_WAIT_S", 0)
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada")
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada")
         body = {"action": "cancel", "people": {}}
-        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=body)).json()
+        job = (await platform.organizer.post(f"/v1/events/{event}/actions", json=body)).json()
         assert job["status"] == "waiting"
-        assert (await house.organizer.post(f"/v1/jobs/{job['id']}/begin")).json()["begun"]
+        assert (await platform.organizer.post(f"/v1/jobs/{job['id']}/begin")).json()["begun"]

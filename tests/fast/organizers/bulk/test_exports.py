@@ -6,14 +6,14 @@ import io
 
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, lines
-from tests.support.organizers.bulk_actions import PAID, registered
+from tests.support.organizers.bulk_actions import PAID, register_people
+from tests.support.platform import lines, running_platform
 from veltrix.jobs import files as job_files
 
 
-async def exported(house, event, **body):
+async def run_export(platform, event, **body):
     """Run an export and return its finished job."""
-    response = await house.organizer.post(f"/v1/events/{event}/exports", json=body)
+    response = await platform.organizer.post(f"/v1/events/{event}/exports", json=body)
     assert response.status_code == 201, response.text
     assert response.json()["status"] == "done"
     return response.json()
@@ -21,39 +21,41 @@ async def exported(house, event, **body):
 
 async def test_export_has_the_search_results_and_is_private_to_its_organizer(monkeypatch):
     monkeypatch.setattr(job_files, "_PART_BYTES", 100)
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada", "Bob", "Adam")
-        job = await exported(house, event, people={"q": "ada"}, format="ndjson")
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada", "Bob", "Adam")
+        job = await run_export(platform, event, people={"q": "ada"}, format="ndjson")
         path = f"/v1/jobs/{job['id']}/file"
-        rows = lines((await house.organizer.get(path)).text)
+        rows = lines((await platform.organizer.get(path)).text)
         assert [row["contact"]["name"] for row in rows] == ["Ada", "Adam"]
         assert (job["done"], job["total"]) == (2, 2)
         assert job["order"]["people"] == {}, "the name that was searched for is forgotten"
-        assert not any(b"Ada" in document.content for document in house.documents._documents.values())
-        job = await exported(house, event, by="seat")
-        workbook = (await house.organizer.get(f"/v1/jobs/{job['id']}/file")).content
+        assert not any(b"Ada" in document.content for document in platform.documents._documents.values())
+        job = await run_export(platform, event, by="seat")
+        workbook = (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).content
         sheet = CalamineWorkbook.from_filelike(io.BytesIO(workbook)).get_sheet_by_index(0)
         assert len(sheet.to_python()) == 4
-        other_organizer = house.client(await house.new_key("read", organizer="other"))
+        other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other_organizer.get(path)).status_code == 404
 
 
 async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
     """A file that is being written during the erasure is written again."""
-    async with a_house() as house:
-        event = await house.open_event(**PAID)
-        await registered(house, event, "Ada", "Bob")
-        job = await exported(house, event, format="csv")
-        erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+    async with running_platform() as platform:
+        event = await platform.open_event(**PAID)
+        await register_people(platform, event, "Ada", "Bob")
+        job = await run_export(platform, event, format="csv")
+        erased = await platform.organizer.post(
+            f"/v1/events/{event}/erasures", json={"email": "ada@example.org"}
+        )
         assert erased.status_code == 200
-        gone = await house.organizer.get(f"/v1/jobs/{job['id']}/file")
+        gone = await platform.organizer.get(f"/v1/jobs/{job['id']}/file")
         assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_file")
         monkeypatch.setattr(job_files.limits, "RETRY_MIN_S", 0.0)
         monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
         files, erasure_count = (
-            house.service.features.jobs.files,
-            house.service.features.jobs.files._erasure_count,
+            platform.service.features.jobs.files,
+            platform.service.features.jobs.files._erasure_count,
         )
         calls = []
 
@@ -64,5 +66,5 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
             return await erasure_count(organizer, event_id)
 
         monkeypatch.setattr(files, "_erasure_count", erased_meanwhile)
-        await exported(house, event, format="csv")
+        await run_export(platform, event, format="csv")
         assert len(calls) == 4

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import House, a_house, person, until
+from tests.support.platform import Platform, person, running_platform, until
 from tests.support.series.bookings import book, booking, open_dates
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
@@ -16,27 +16,31 @@ from veltrix.ports.notification.settings import Reason, Suppression
 
 
 @pytest.fixture
-async def house() -> AsyncIterator[House]:
-    async with a_house() as house:
-        yield house
+async def platform() -> AsyncIterator[Platform]:
+    async with running_platform() as platform:
+        yield platform
 
 
-async def export(house: House, **query: str) -> dict[str, Any]:
+async def export(platform: Platform, **query: str) -> dict[str, Any]:
     """Request a person's data export as the organizer."""
-    response = await house.organizer.get("/v1/people/export", params=query)
+    response = await platform.organizer.get("/v1/people/export", params=query)
     assert response.status_code == 200, response.text
     body: dict[str, Any] = response.json()
     return body
 
 
-async def busy(house: House) -> tuple[str, dict[str, Any]]:
+async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
     """Give Ada a registration, a name change, a refused request, a notice and an unsubscription."""
-    event = await house.open_event(one_per_email=True, form={"questions": [{"key": "diet", "label": "Diet"}]})
-    created = (await house.register(event, person("Ada", answers={"diet": "vegan"}))).json()
-    await house.public.patch(f"/v1/registrations/{created['link']}", json={"contact": {"name": "Ada King"}})
-    await house.register(event, person("Ada"))
-    await house.register(event, person("Bob"))
-    person_hash = (await export(house, email="ada@example.org"))["events"][0]["person"]
+    event = await platform.open_event(
+        one_per_email=True, form={"questions": [{"key": "diet", "label": "Diet"}]}
+    )
+    created = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()
+    await platform.public.patch(
+        f"/v1/registrations/{created['link']}", json={"contact": {"name": "Ada King"}}
+    )
+    await platform.register(event, person("Ada"))
+    await platform.register(event, person("Bob"))
+    person_hash = (await export(platform, email="ada@example.org"))["events"][0]["person"]
     registration = created["registration"]["id"]
     for number, (recipient, channel) in enumerate(
         [(person_hash, "spool"), ("somebody", "spool"), ("ep_1", "webhook")], 1
@@ -54,20 +58,20 @@ async def busy(house: House) -> tuple[str, dict[str, Any]]:
             "k",
             5,
         )
-        await house.notices.record(0, number - 1, number, Planned([notice]))
-    for claimed in await house.notices.claim(10**15, 9, 1000):
+        await platform.notices.record(0, number - 1, number, Planned([notice]))
+    for claimed in await platform.notices.claim(10**15, 9, 1000):
         result = Result(claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", 10, outcome="accepted")
-        await house.notices.finish([result])
-    address = AddressHashes.from_secret(house.signer.secret).of("acme", "ada@example.org")
-    await house.notification_settings.suppress(
+        await platform.notices.finish([result])
+    address = AddressHashes.from_secret(platform.signer.secret).of("acme", "ada@example.org")
+    await platform.notification_settings.suppress(
         [Suppression("acme", address, "reminder", Reason.UNSUBSCRIBE, 7)]
     )
     return event, created
 
 
-async def test_export_has_all_data_of_the_person_and_nobody_else(house: House):
-    event, created = await busy(house)
-    report = await export(house, email=" ADA@example.org ")
+async def test_export_has_all_data_of_the_person_and_nobody_else(platform: Platform):
+    event, created = await create_history(platform)
+    report = await export(platform, email=" ADA@example.org ")
     [event_data] = report["events"]
     assert event_data["event"] == event
     assert [
@@ -96,34 +100,34 @@ async def test_export_has_all_data_of_the_person_and_nobody_else(house: House):
     assert "bob" not in str(report).lower()
 
 
-async def test_export_covers_all_or_one_of_the_organizers_events(house: House):
-    events = [await house.open_event() for _ in range(3)]
+async def test_export_covers_all_or_one_of_the_organizers_events(platform: Platform):
+    events = [await platform.open_event() for _ in range(3)]
     for event in events[:2]:
-        await house.register(event, person("Ada"))
-    report = await export(house, email="ada@example.org")
+        await platform.register(event, person("Ada"))
+    report = await export(platform, email="ada@example.org")
     assert {event_data["event"] for event_data in report["events"]} == set(events[:2])
-    single_event = await export(house, email="ada@example.org", event=events[1])
+    single_event = await export(platform, email="ada@example.org", event=events[1])
     assert [event_data["event"] for event_data in single_event["events"]] == [events[1]]
-    assert (await export(house, email="nobody@example.org"))["events"] == []
-    other = house.client(await house.new_key("read", organizer="other"))
+    assert (await export(platform, email="nobody@example.org"))["events"] == []
+    other = platform.client(await platform.new_key("read", organizer="other"))
     query = {"email": "ada@example.org"}
     assert (await other.get("/v1/people/export", params=query)).json()["events"] == []
     response = await other.get("/v1/people/export", params=query | {"event": events[0]})
     assert response.status_code == 404
-    assert (await house.public.get("/v1/people/export", params=query)).status_code == 401
+    assert (await platform.public.get("/v1/people/export", params=query)).status_code == 401
     for invalid_query in ({}, {"email": "no address"}):
-        assert (await house.organizer.get("/v1/people/export", params=invalid_query)).status_code in (
+        assert (await platform.organizer.get("/v1/people/export", params=invalid_query)).status_code in (
             400,
             422,
         )
 
 
-async def test_a_link_shows_its_registration_only(house: House):
+async def test_a_link_shows_its_registration_only(platform: Platform):
     """Anyone can get a link by registering with another person's address."""
-    event = await house.open_event()
-    first = (await house.register(event, person("Ada"))).json()
-    second = (await house.register(event, person("Ada"))).json()
-    report = (await house.public.get(f"/v1/registrations/{second['link']}/export")).json()
+    event = await platform.open_event()
+    first = (await platform.register(event, person("Ada"))).json()
+    second = (await platform.register(event, person("Ada"))).json()
+    report = (await platform.public.get(f"/v1/registrations/{second['link']}/export")).json()
     [event_data] = report["events"]
     assert [registration["id"] for registration in event_data["registrations"]] == [
         second["registration"]["id"]
@@ -135,10 +139,10 @@ async def test_a_link_shows_its_registration_only(house: House):
     assert report["email"] == "ada@example.org"
 
 
-async def test_ticket_link_exports_only_that_attendees_data(house: House):
-    await house.adopted()
+async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
+    await platform.adopted()
     diet = {"key": "diet", "label": "Diet", "scope": "seat"}
-    event = await house.open_event(form={"questions": [diet, {"key": "firm", "label": "Firm"}]})
+    event = await platform.open_event(form={"questions": [diet, {"key": "firm", "label": "Firm"}]})
     guests = [
         {
             "category": "std",
@@ -148,12 +152,14 @@ async def test_ticket_link_exports_only_that_attendees_data(house: House):
         for name in ("gus", "hal")
     ]
     body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
-    created = (await house.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
+    created = (await platform.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
     registration = created["registration"]["id"]
-    link = house.signer.seat_link(registration, 2, 1)
-    changed = await house.public.patch(f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}})
+    link = platform.signer.seat_link(registration, 2, 1)
+    changed = await platform.public.patch(
+        f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}}
+    )
     assert changed.status_code == 200, changed.text
-    report = (await house.public.get(f"/v1/registrations/{link}/export")).json()
+    report = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
     [event_data] = report["events"]
     assert [(ticket["number"], ticket["name"], ticket["answers"]) for ticket in event_data["seats"]] == [
         (2, "gus", {"diet": "gus: rice"})
@@ -163,44 +169,47 @@ async def test_ticket_link_exports_only_that_attendees_data(house: House):
     ]
     assert (report["email"], event_data["registrations"]) == ("gus@example.org", [])
     assert not re.search(r"\bada\b|\bhal\b", str(report).lower())  # ids may have these letters
-    contact_export = (await house.public.get(f"/v1/registrations/{created['link']}/export")).text
+    contact_export = (await platform.public.get(f"/v1/registrations/{created['link']}/export")).text
     assert "gus: rice" not in contact_export, "the contact named the guest, but sees none of their answers"
 
 
-async def test_exports_after_a_transfer_separate_old_and_new_holder(house: House):
-    event = await house.open_event()
-    created = (await house.register(event, person("Ada"))).json()
-    transferred = await house.public.post(
+async def test_exports_after_a_transfer_separate_old_and_new_holder(platform: Platform):
+    event = await platform.open_event()
+    created = (await platform.register(event, person("Ada"))).json()
+    transferred = await platform.public.post(
         f"/v1/registrations/{created['link']}/transfer",
         json={"contact": {"name": "Bob", "email": "bob@example.org"}},
     )
     link = transferred.json().get("link")
-    bob = await export(house, email="bob@example.org")
+    bob = await export(platform, email="bob@example.org")
     assert [decision["request"] for decision in bob["events"][0]["decisions"]] == ["transfer"]
     assert "ada@" not in str(bob).lower()
-    ada = await export(house, email="ada@example.org")
+    ada = await export(platform, email="ada@example.org")
     assert [decision["request"] for decision in ada["events"][0]["decisions"]] == ["register"]
     assert ada["events"][0]["registrations"] == []
-    assert (await house.public.get(f"/v1/registrations/{created['link']}/export")).status_code in (403, 410)
+    assert (await platform.public.get(f"/v1/registrations/{created['link']}/export")).status_code in (
+        403,
+        410,
+    )
     if link is not None:
-        new_holder_export = (await house.public.get(f"/v1/registrations/{link}/export")).json()
+        new_holder_export = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
         assert "ada@" not in str(new_holder_export).lower()
 
 
-async def test_export_after_erasure_has_no_personal_data(house: House):
-    event, created = await busy(house)
-    await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+async def test_export_after_erasure_has_no_personal_data(platform: Platform):
+    event, created = await create_history(platform)
+    await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
     registration = created["registration"]["id"]
 
     async def erased() -> bool:
-        response = await house.organizer.get(f"/v1/registrations/{registration}")
+        response = await platform.organizer.get(f"/v1/registrations/{registration}")
         return bool(response.json()["erased"])
 
     for _ in range(200):
         if await erased():
             break
         await until(lambda: True)
-    report = await export(house, email="ada@example.org")
+    report = await export(platform, email="ada@example.org")
     [event_data] = report["events"]
     assert all(decision["data"] is None for decision in event_data["decisions"])
     assert sum(decision["erased"] for decision in event_data["decisions"]) == 3
@@ -209,21 +218,21 @@ async def test_export_after_erasure_has_no_personal_data(house: House):
         assert personal_text not in str(report)
 
 
-async def test_a_link_exports_all_dates_of_its_order(house: House) -> None:
+async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None:
     """For a transferred date, neither holder gets the other's data. Other orders are excluded."""
-    await house.adopted()
-    *events, other = await open_dates(house, [5] * 4, passing_on=True)
-    links = [date["link"] for date in (await book(house, booking(events))).json()["dates"]]
-    assert (await house.register(other)).is_success
+    await platform.adopted()
+    *events, other = await open_dates(platform, [5] * 4, passing_on=True)
+    links = [date["link"] for date in (await book(platform, booking(events))).json()["dates"]]
+    assert (await platform.register(other)).is_success
     body = {"contact": person("Gus")["contact"]}
-    transferred = await house.public.post(f"/v1/registrations/{links[2]}/transfer", json=body)
+    transferred = await platform.public.post(f"/v1/registrations/{links[2]}/transfer", json=body)
     assert transferred.is_success, transferred.text
-    response = await house.public.get(f"/v1/registrations/{links[0]}/export")
+    response = await platform.public.get(f"/v1/registrations/{links[0]}/export")
     held = {event_data["event"]: len(event_data["registrations"]) for event_data in response.json()["events"]}
     assert (held, "Gus" in response.text) == (dict(zip(events, [1, 1, 0], strict=True)), False)
-    registration = await house.ledger.registration(house.signer.read_link(links[2]).registration)
-    response = await house.public.get(
-        f"/v1/registrations/{house.signer.link(registration.id, registration.holder)}/export"
+    registration = await platform.ledger.registration(platform.signer.read_link(links[2]).registration)
+    response = await platform.public.get(
+        f"/v1/registrations/{platform.signer.link(registration.id, registration.holder)}/export"
     )
     assert [event_data["event"] for event_data in response.json()["events"]] == events[2:]
     assert "ada@" not in response.text

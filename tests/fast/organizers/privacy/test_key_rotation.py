@@ -4,12 +4,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.support.house import a_house, person
-from tests.support.payments.questions import Treasurer
-from tests.support.payments.refund_files import IBAN, OTHER, Office
+from tests.support.payments.questions import StatementImporter
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import person, running_platform
 from tests.support.processing.keys import erase, vault_audit
-from tests.support.registrations.erasure import readable
+from tests.support.registrations.erasure import decryptable_data
 from tests.support.registrations.retention import delete_answers
 from veltrix.ops.vault_audit import VaultReport
 from veltrix.records.refund_accounts import BankAccount, ImportedTransfer
@@ -19,21 +19,23 @@ FORM = {"questions": [{"key": "diet", "label": "Diet"}]}
 BO = {"name": "Bo", "email": "bo@example.org"}
 
 
-async def paid_order(house, **fields):
-    office = Office(house, await house.open_event(**TERMS, form=FORM, answers_kept_days=1, passing_on=True))
+async def paid_order(platform, **fields):
+    office = RefundFileClient(
+        platform, await platform.open_event(**TERMS, form=FORM, answers_kept_days=1, passing_on=True)
+    )
     body = person("Ada", payment="transfer", answers={"diet": "vegan"}) | fields
-    ada = (await house.register(office.event, body)).json()["registration"]
+    ada = (await platform.register(office.event, body)).json()["registration"]
     await office.import_transfer(ada, IBAN, 25)
     return office, ada
 
 
-async def send(house, method, path, body=None):
-    response = await house.organizer.request(method, path, json=body)
+async def send(platform, method, path, body=None):
+    response = await platform.organizer.request(method, path, json=body)
     assert response.is_success, response.text
 
 
-async def bank_details(house):
-    export = (await house.organizer.get("/v1/people/export", params={"email": "ada@example.org"})).json()
+async def bank_details(platform):
+    export = (await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})).json()
     return export["bank_accounts"], export["unmatched_payments"]
 
 
@@ -48,101 +50,101 @@ async def bank_details(house):
 )
 async def test_a_pending_refund_keeps_its_account_until_the_payer_is_erased(method, action, contact, payer):
     """The account was stored under a key that is no longer the contact's."""
-    async with a_house() as house:
-        office, ada = await paid_order(house)
-        await send(house, method, f"/v1/registrations/{ada['id']}{action}", {"contact": contact})
+    async with running_platform() as platform:
+        office, ada = await paid_order(platform)
+        await send(platform, method, f"/v1/registrations/{ada['id']}{action}", {"contact": contact})
         await office.refund(ada)
-        await delete_answers(house, office.event)
-        await erase(house, office.event, BO["email"])
-        assert "vegan" not in await readable(house, office.event)
+        await delete_answers(platform, office.event)
+        await erase(platform, office.event, BO["email"])
+        assert "vegan" not in await decryptable_data(platform, office.event)
         assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await erase(house, office.event, payer)
-        assert (await vault_audit(house).run()).decrypted == 0
+        await erase(platform, office.event, payer)
+        assert (await vault_audit(platform).run()).decrypted == 0
 
 
 async def test_every_kind_of_bank_record_survives_answer_deletion():
     """The records are accounts of each origin, including the 0.7.0 format, and open and dismissed
     payments.
     """
-    async with a_house() as house:
-        office, ada = await paid_order(house)
-        treasurer, accounts = Treasurer(house), house.service.base.stores.refund_accounts
+    async with running_platform() as platform:
+        office, ada = await paid_order(platform)
+        treasurer, accounts = StatementImporter(platform), platform.service.base.stores.refund_accounts
         await treasurer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
         assert (await treasurer.answer((await treasurer.questions())[0], "dismiss")).is_success
         await office.refund(ada)
         returned = f"{office.path}/refund-files/{(await office.make())['id']}"
-        await send(house, "POST", f"{returned}/sent")
-        await send(house, "POST", f"{returned}/returned", {"transfer": 1})
+        await send(platform, "POST", f"{returned}/sent")
+        await send(platform, "POST", f"{returned}/returned", {"transfer": 1})
         entered = {"account_holder": "Ada", "iban": OTHER}
-        await send(house, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
-        file, stored = await office.make(), await house.ledger.registration(ada["id"])
+        await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
+        file, stored = await office.make(), await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER):
             account = BankAccount("Ada", iban)
             await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER)
-        before, audited = await bank_details(house), await vault_audit(house).run()
+        before, audited = await bank_details(platform), await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]
 
-        await delete_answers(house, office.event)
+        await delete_answers(platform, office.event)
 
-        assert await bank_details(house) == before
+        assert await bank_details(platform) == before
         assert await office.transfers(file) == [(OTHER, "25.00")]
-        assert await vault_audit(house).run() == audited == VaultReport(decrypted=10)
-        await erase(house, office.event, "ada@example.org")
-        assert await vault_audit(house).run() == VaultReport(erased=10)
+        assert await vault_audit(platform).run() == audited == VaultReport(decrypted=10)
+        await erase(platform, office.event, "ada@example.org")
+        assert await vault_audit(platform).run() == VaultReport(erased=10)
 
 
 async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypatch):
     """Early releases gave attendees no key of their own."""
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
-    async with a_house() as house:
-        office, ada = await paid_order(house, seats=[{"category": "std", "attendee": BO}])
+    async with running_platform() as platform:
+        office, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
         await office.refund(ada)
-        await erase(house, office.event, BO["email"])
-        assert BO["email"] not in await readable(house, office.event)
+        await erase(platform, office.event, BO["email"])
+        assert BO["email"] not in await decryptable_data(platform, office.event)
         assert await office.owed() == [("Ada", 2500, IBAN, None)]
 
 
 @pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
 async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer):
     """After a transfer under rules 10, the registration holds no data of the payer."""
-    async with a_house(rules_version=10) as house:
-        office, ada = await paid_order(house)
-        await send(house, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})
-        await send(house, "POST", f"/v1/registrations/{ada['id']}/transfer", {"contact": BO})
-        await house.adopt_newest_rules()
+    async with running_platform(rules_version=10) as platform:
+        office, ada = await paid_order(platform)
+        await send(platform, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})
+        await send(platform, "POST", f"/v1/registrations/{ada['id']}/transfer", {"contact": BO})
+        await platform.adopt_newest_rules()
         await office.refund(ada)
         assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await delete_answers(house, office.event)
-        assert "vegan" not in await readable(house, office.event)
+        await delete_answers(platform, office.event)
+        assert "vegan" not in await decryptable_data(platform, office.event)
         assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await erase(house, office.event, BO["email"])
-        assert (await vault_audit(house).run()).decrypted > 0
-        await erase(house, office.event, payer)
-        assert (await vault_audit(house).run()).decrypted == 0
+        await erase(platform, office.event, BO["email"])
+        assert (await vault_audit(platform).run()).decrypted > 0
+        await erase(platform, office.event, payer)
+        assert (await vault_audit(platform).run()).decrypted == 0
 
 
 @pytest.mark.parametrize("cause", ["answers", "attendee"])
 async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, cause):
     """A bank import has read the registration before its key was replaced."""
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
-    async with a_house() as house:
-        office, ada = await paid_order(house, seats=[{"category": "std", "attendee": BO}])
-        old_key = (await house.ledger.registration(ada["id"])).box.key_id
-        accounts, destroy = house.service.base.stores.refund_accounts, house.vault.destroy
+    async with running_platform() as platform:
+        office, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
+        old_key = (await platform.ledger.registration(ada["id"])).box.key_id
+        accounts, destroy = platform.service.base.stores.refund_accounts, platform.vault.destroy
 
         async def write_and_destroy(key_ids):
             if old_key in key_ids:
                 await accounts.save_paying("acme", "late", old_key, ImportedTransfer("Ada", OTHER), 1)
             return await destroy(key_ids)
 
-        monkeypatch.setattr(house.vault, "destroy", write_and_destroy)
+        monkeypatch.setattr(platform.vault, "destroy", write_and_destroy)
         if cause == "answers":
-            await delete_answers(house, office.event)
+            await delete_answers(platform, office.event)
         else:
-            await erase(house, office.event, BO["email"])
-        assert not await house.vault.existing([old_key])
+            await erase(platform, office.event, BO["email"])
+        assert not await platform.vault.existing([old_key])
         assert await accounts.paying("acme", ["late"]) == {"late": BankAccount("Ada", OTHER)}
-        await erase(house, office.event, "ada@example.org")
+        await erase(platform, office.event, "ada@example.org")
         assert await accounts.paying("acme", ["late"]) == {}

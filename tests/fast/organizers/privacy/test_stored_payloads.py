@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.support.house import QuickLog, a_house, person
-from tests.support.registrations.erasure import erase, readable
+from tests.support.platform import QuickLog, person, running_platform
+from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.registrations.retention import delete_answers
 
 FORM = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
 
 
-class LosingLog(QuickLog):
+class TruncatedLog(QuickLog):
     """A log whose start offset moves to its end on `lose`. Tests can still read the lost records."""
 
     start = 0
@@ -21,34 +21,34 @@ class LosingLog(QuickLog):
         return self.start, (await super().bounds(partition))[1]
 
 
-async def register_with_guest(house, event, host):
+async def register_with_guest(platform, event, host):
     guest = {"name": "Greta", "email": "greta@example.org"}
     seats = [
         {"category": "std", "answers": {"diet": "vegan"}},
         {"category": "std", "attendee": guest, "answers": {"diet": "kosher"}},
     ]
-    response = await house.register(event, person(host) | {"seats": seats})
+    response = await platform.register(event, person(host) | {"seats": seats})
     assert response.status_code == 201, response.text
 
 
 @pytest.mark.parametrize("rules", [{}, {"rules_version": 5}], ids=["own key", "in the contact's data"])
 async def test_guest_is_erased_from_records_before_and_after_a_log_loss(rules):
-    async with a_house(log=LosingLog(), **rules) as house:
-        event = await house.open_event(form=FORM)
-        await register_with_guest(house, event, "Ada")
-        await house.log.lose()
-        await register_with_guest(house, event, "Bo")
-        await erase(house, event, "greta@example.org")
-        remaining = await readable(house, event)
+    async with running_platform(log=TruncatedLog(), **rules) as platform:
+        event = await platform.open_event(form=FORM)
+        await register_with_guest(platform, event, "Ada")
+        await platform.log.lose()
+        await register_with_guest(platform, event, "Bo")
+        await erase(platform, event, "greta@example.org")
+        remaining = await decryptable_data(platform, event)
         assert [name for name in ("Ada", "Bo", "Greta", "kosher") if name in remaining] == ["Ada", "Bo"]
 
 
 async def test_answers_from_a_lost_log_are_deleted():
     """The ledger's facts still contain the old ciphertexts, so their keys must be destroyed."""
-    async with a_house(log=LosingLog()) as house:
-        event = await house.open_event(form=FORM, answers_kept_days=1)
-        await register_with_guest(house, event, "Ada")
-        await house.log.lose()
-        await delete_answers(house, event)
-        remaining = await readable(house, event)
+    async with running_platform(log=TruncatedLog()) as platform:
+        event = await platform.open_event(form=FORM, answers_kept_days=1)
+        await register_with_guest(platform, event, "Ada")
+        await platform.log.lose()
+        await delete_answers(platform, event)
+        remaining = await decryptable_data(platform, event)
         assert [text for text in ("Ada", "Greta", "vegan", "kosher") if text in remaining] == ["Ada", "Greta"]

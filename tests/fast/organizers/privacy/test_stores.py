@@ -15,19 +15,24 @@ import msgspec
 import pytest
 
 import veltrix
-from tests.support.house import House, a_house, strong_key
-from tests.support.invoices.business import ADDRESS, SELLER, invoiced
-from tests.support.messaging.office import Office as MailOffice
-from tests.support.payments.questions import Treasurer, statement
-from tests.support.payments.refund_files import Office as BankOffice
-from tests.support.payments.shop import begun, came, eventually, noticed
+from tests.support.invoices.business import ADDRESS, SELLER, request_invoice
+from tests.support.messaging.office import MessageHarness as MailOffice
+from tests.support.payments.questions import StatementImporter, statement
+from tests.support.payments.refund_files import RefundFileClient as BankOffice
+from tests.support.payments.shop import (
+    eventually,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_status,
+)
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import Platform, running_platform, strong_key
 from tests.support.series.bookings import book as book_dates
 from tests.support.series.bookings import booking
-from tests.support.series.courses import a_course
-from tests.support.series.passes import a_card, a_sale, act, book
+from tests.support.series.courses import create_course_series
+from tests.support.series.passes import book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import dates
-from tests.support.site.my_tickets import tickets_mailed
+from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.encoding.wire import decode_command
@@ -83,9 +88,13 @@ WITHOUT_ATTENDEES_DATA = {
     "loses its search terms when it ends": "job",
     "holds the kinds of records": "documents.documents",
 }
-PAID_FROM, ENTERED, OF_BOB = "DE78370400440000000111", "DE31370400440000000666", "FR1420041010050500013M02606"
+PAYING_IBAN, ENTERED_IBAN, BOB_IBAN = (
+    "DE78370400440000000111",
+    "DE31370400440000000666",
+    "FR1420041010050500013M02606",
+)
 EMAIL, NEW_EMAIL, PHONE = "zenobia@example.org", "palmyra@example.net", "phone-of-the-queen"
-TRACES = ("zenobia", "palmyra", PAID_FROM.lower(), ENTERED.lower(), PHONE)
+TRACES = ("zenobia", "palmyra", PAYING_IBAN.lower(), ENTERED_IBAN.lower(), PHONE)
 REFERENCE = "cash from Zenobia"
 
 
@@ -112,29 +121,29 @@ def tables():
 
 def test_every_kind_of_record_and_every_table_is_accounted_for():
     """A new record kind or table needs a `PersonalDataStore`, or a reason in `WITHOUT_ATTENDEES_DATA`."""
-    service = House().service
+    service = Platform().service
     stores = personal_data_stores(service.base, service.features)
     registered = [kind for store in stores for kind in store.kinds]
     declared = " ".join(WITHOUT_ATTENDEES_DATA.values()).split()
     assert sorted([*registered, *declared]) == sorted({*record_kinds(), *tables()})
 
 
-def opened(content, keys, owners):
+def plaintexts_in(content, keys, owners):
     """Yield a record's content and every nested value that the keys can decrypt."""
     yield content
     for encoded in re.findall(rb'"([A-Za-z0-9+/=]{40,})"', content):
         with suppress(msgspec.ValidationError):
             decoded = msgspec.json.decode(b'"%s"' % encoded, type=bytes)
-            yield from (decoded, *layers(decoded, keys, owners))
+            yield from (decoded, *decrypt_layers(decoded, keys, owners))
 
 
-def layers(ciphertext, keys, owners):
+def decrypt_layers(ciphertext, keys, owners):
     for key in keys:
         for owner, name in owners:
             with suppress(DecryptionError):
                 plaintext = decrypt_secret(ciphertext, key, owner, name)
                 yield plaintext
-                yield from layers(plaintext, keys, owners)
+                yield from decrypt_layers(plaintext, keys, owners)
 
 
 def mail_text(content):
@@ -143,10 +152,10 @@ def mail_text(content):
     return " ".join([*map(str, message.values()), *parts])
 
 
-async def everything(house, mailbox, events):
+async def readable_data(platform, mailbox, events):
     """Return all readable text by storage location, except invoices, which have their own keys."""
-    record_key = hashlib.blake2b(house.signer.secret, digest_size=32, person=b"veltrix-records").digest()
-    records = await house.log.read(0, 0, 10_000, 0)
+    record_key = hashlib.blake2b(platform.signer.secret, digest_size=32, person=b"veltrix-records").digest()
+    records = await platform.log.read(0, 0, 10_000, 0)
     stored = {"log": b" ".join(record.value for record in records).decode()}
     stored["spool"] = " ".join(mail_text(mail.content) for mail in mailbox.sent.values())
     commands = [decode_command(record.value) for record in records]
@@ -154,16 +163,16 @@ async def everything(house, mailbox, events):
         payloads = [
             command.box for command in commands if command.event == event and command.kind != "issue_invoice"
         ]
-        stored[event] = str(await decrypt_payloads(house.vault, event, payloads))
-    for document in list(house.documents._documents.values()):
+        stored[event] = str(await decrypt_payloads(platform.vault, event, payloads))
+    for document in list(platform.documents._documents.values()):
         name = f"{document.kind}\0{document.id}"
         content = decrypt_secret(document.content, record_key, document.organizer, name)
-        keys = (await house.vault.keys(re.findall(r"key_\w+", content.decode("latin-1")))).values()
+        keys = (await platform.vault.keys(re.findall(r"key_\w+", content.decode("latin-1")))).values()
         names = {document.id, document.about, *re.findall(r"reg_\w+", content.decode("latin-1"))}
         owners = [(owner, name) for owner in {document.organizer, document.event} for name in names]
-        plaintext = b" ".join(opened(content, list(keys), owners)).decode("latin-1")
+        plaintext = b" ".join(plaintexts_in(content, list(keys), owners)).decode("latin-1")
         stored[document.kind] = f"{stored.get(document.kind, '')} {document.id} {document.about} {plaintext}"
-    for action in await house.notification_settings.actions(0, 1_000):
+    for action in await platform.notification_settings.actions(0, 1_000):
         if action.payload:
             decrypted = decrypt_secret(action.payload, b"t" * 32, action.organizer, action.kind)
             recipient, content = msgspec.msgpack.decode(decrypted)
@@ -175,140 +184,158 @@ def places_with(stored, *traces):
     return {place for place, text in stored.items() if any(trace.lower() in text for trace in traces)}
 
 
-async def succeeded(request):
+async def successful_json(request):
     response = await request
     assert response.is_success, response.text
     return response.json() if response.content else None
 
 
-async def register(house, event, name, payment="transfer"):
+async def register(platform, event, name, payment="transfer"):
     contact = {"name": name, "email": f"{name.lower()}@example.org"}
     body = {"contact": contact, "seats": [{"category": "std"}], "payment": payment}
-    registered = await succeeded(house.register(event, body))
+    registered = await successful_json(platform.register(event, body))
     return registered["registration"], registered["link"]
 
 
-async def add_phone(house, registration, device):
-    wallets, seat = house.service.features.wallet_updates, registration["seats"][0]["number"]
+async def add_phone(platform, registration, device):
+    wallets, seat = platform.service.features.wallet_updates, registration["seats"][0]["number"]
     content = await wallets.content(WalletPassSerial(registration["id"], seat, 1), "en")
     await wallets.add_phone(content, device, f"token of {device}")
 
 
-async def buy_everything(house, provider, event):
+async def buy_everything(platform, provider, event):
     """Create every kind of personal data for Zenobia, and some for others. Return her links by scenario."""
-    bank, organizer = BankOffice(house, event), house.organizer
+    bank, organizer = BankOffice(platform, event), platform.organizer
     (refunded, refunded_link), (passed_on, giver_link) = [
-        await register(house, event, "Zenobia") for _ in "12"
+        await register(platform, event, "Zenobia") for _ in "12"
     ]
-    bob, _ = await register(house, event, "Bob")
-    await bank.import_transfer(refunded, PAID_FROM, 25, "Zenobia Q")
-    await bank.import_transfer(bob, OF_BOB, 25, "Bob B")
+    bob, _ = await register(platform, event, "Bob")
+    await bank.import_transfer(refunded, PAYING_IBAN, 25, "Zenobia Q")
+    await bank.import_transfer(bob, BOB_IBAN, 25, "Bob B")
     await bank.refund(refunded, bob)
-    account = {"account_holder": "Zenobia Savings", "iban": ENTERED}
-    await succeeded(house.public.put(f"/v1/registrations/{refunded_link}/refund-account", json=account))
+    account = {"account_holder": "Zenobia Savings", "iban": ENTERED_IBAN}
+    await successful_json(
+        platform.public.put(f"/v1/registrations/{refunded_link}/refund-account", json=account)
+    )
     assert (await bank.make())["id"]
 
     paid = {"amount_minor": 2500, "reference": REFERENCE}
-    await succeeded(organizer.post(f"/v1/registrations/{passed_on['id']}/payments", json=paid))
-    await invoiced(house, giver_link, ADDRESS)
-    await succeeded(act(house, giver_link, "transfer", contact={"name": "Cleo", "email": "cleo@example.org"}))
-
-    online, online_link = await register(house, event, "Zenobia", "online")
-    payment = (await begun(house, online_link))["id"]
-    provider.pay(payment)
-    await noticed(house, payment)
-    await came(house, online["id"], "confirmed")
-    await add_phone(house, online, PHONE)
-    note = {"text": "Zenobia wants a throne"}
-    await succeeded(organizer.patch(f"/v1/registrations/{online['id']}/note", json=note))
-    await succeeded(house.public.post(f"/v1/registrations/{online_link}/address", json={"email": NEW_EMAIL}))
-
-    dora, _ = await register(house, event, "Dora", "at_door")
-    await add_phone(house, dora, "phone-of-dora")
-    rows = [f"2031-01-03,7.77,Z. Q.,{PAID_FROM},gift of Zenobia", f"2031-01-03,8.88,Bob B,{OF_BOB},gift"]
-    await Treasurer(house).send(statement(*rows, f"2031-01-04,9.99,Z. Q.,{PAID_FROM},rent of Zenobia"))
-    rent = next(
-        question for question in await Treasurer(house).questions() if question["amount_minor"] == 999
+    await successful_json(organizer.post(f"/v1/registrations/{passed_on['id']}/payments", json=paid))
+    await request_invoice(platform, giver_link, ADDRESS)
+    await successful_json(
+        post_as_holder(
+            platform, giver_link, "transfer", contact={"name": "Cleo", "email": "cleo@example.org"}
+        )
     )
-    await succeeded(Treasurer(house).answer(rent, "dismiss"))
-    await succeeded(house.public.post("/v1/tickets", json={"email": EMAIL}))
-    await tickets_mailed(house)
-    order_link = house.signer.order_link(passed_on["id"], 1)
+
+    online, online_link = await register(platform, event, "Zenobia", "online")
+    payment = (await start_online_payment(platform, online_link))["id"]
+    provider.pay(payment)
+    await send_payment_webhook(platform, payment)
+    await wait_for_status(platform, online["id"], "confirmed")
+    await add_phone(platform, online, PHONE)
+    note = {"text": "Zenobia wants a throne"}
+    await successful_json(organizer.patch(f"/v1/registrations/{online['id']}/note", json=note))
+    await successful_json(
+        platform.public.post(f"/v1/registrations/{online_link}/address", json={"email": NEW_EMAIL})
+    )
+
+    dora, _ = await register(platform, event, "Dora", "at_door")
+    await add_phone(platform, dora, "phone-of-dora")
+    rows = [f"2031-01-03,7.77,Z. Q.,{PAYING_IBAN},gift of Zenobia", f"2031-01-03,8.88,Bob B,{BOB_IBAN},gift"]
+    await StatementImporter(platform).send(
+        statement(*rows, f"2031-01-04,9.99,Z. Q.,{PAYING_IBAN},rent of Zenobia")
+    )
+    rent = next(
+        question
+        for question in await StatementImporter(platform).questions()
+        if question["amount_minor"] == 999
+    )
+    await successful_json(StatementImporter(platform).answer(rent, "dismiss"))
+    await successful_json(platform.public.post("/v1/tickets", json={"email": EMAIL}))
+    await wait_for_ticket_mails(platform)
+    order_link = platform.signer.order_link(passed_on["id"], 1)
     return {"refunded": refunded_link, "passed on": order_link, "online": online_link}
 
 
-async def book_course_and_visit(house):
+async def book_course_and_visit(platform):
     """Book a course and a pass visit. Return the course's events and the events of the pass and visit."""
-    _, course = await a_course(house)
-    await succeeded(book_dates(house, booking(course, "Zenobia", payment="at_door")))
-    series, sale = await a_sale(house)
-    visited = (await dates(house, series))[1]["event"]
-    await succeeded(book(house, await a_card(house, sale, "Zenobia"), visited))
+    _, course = await create_course_series(platform)
+    await successful_json(book_dates(platform, booking(course, "Zenobia", payment="at_door")))
+    series, sale = await create_pass_sale(platform)
+    visited = (await dates(platform, series))[1]["event"]
+    await successful_json(book(platform, await buy_pass(platform, sale, "Zenobia"), visited))
     return course, [sale, visited]
 
 
-async def all_sent(house):
+async def wait_until_all_sent(platform):
     async def is_idle():
-        counts, head = await house.notices.counts(), await house.ledger.head(0)
-        actions = (await house.notification_settings.counts())["orders"]
+        counts, head = await platform.notices.counts(), await platform.ledger.head(0)
+        actions = (await platform.notification_settings.counts())["orders"]
         return (
-            await house.notices.position(0) == head.next_seq - 1
-            and (await house.notices.progress()).seq == actions
-            and not await house.notices.search(Wanted(statuses=OPEN, kind="letter"), None, 1)
+            await platform.notices.position(0) == head.next_seq - 1
+            and (await platform.notices.progress()).seq == actions
+            and not await platform.notices.search(Wanted(statuses=OPEN, kind="letter"), None, 1)
             and not counts.get(NoticeStatus.ATTEMPTING)
         )
 
     await eventually(is_idle)
 
 
-async def erase(house, event, email=EMAIL):
-    return await succeeded(house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email}))
+async def erase(platform, event, email=EMAIL):
+    return await successful_json(
+        platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
+    )
 
 
 async def test_all_data_of_a_person_is_exported_and_erased():
     provider = SimulatedProvider()
-    async with a_house(payment_providers={"stripe": provider}) as house:
-        await house.adopted()
-        await succeeded(house.organizer.put("/v1/invoice-details", json=SELLER))
-        await succeeded(
-            house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
+    async with running_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.adopted()
+        await successful_json(platform.organizer.put("/v1/invoice-details", json=SELLER))
+        await successful_json(
+            platform.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         )
         terms = TERMS["payment"] | {"online": {"minutes": 30}}
-        event = await house.open_event(payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True)
-        office = MailOffice(house, event)
+        event = await platform.open_event(
+            payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True
+        )
+        office = MailOffice(platform, event)
         await office.notification.start()
         try:
-            links = await buy_everything(house, provider, event)
-            course, pass_events = await book_course_and_visit(house)
+            links = await buy_everything(platform, provider, event)
+            course, pass_events = await book_course_and_visit(platform)
             events = [event, *course, *pass_events]
-            await check_exports(house, events, links)
-            await all_sent(house)
-            assert places_with(await everything(house, office.mailbox, events), *TRACES) >= {
+            await check_exports(platform, events, links)
+            await wait_until_all_sent(platform)
+            assert places_with(await readable_data(platform, office.mailbox, events), *TRACES) >= {
                 *events, "spool", "direct mails", "note", "paying-account", "entered-account", "refund-file",
                 "payment-question", "payment-dismissed", "wallet-pass", "wallet-phone",
             }  # fmt: skip
 
-            erased = await erase(house, event)
+            erased = await erase(platform, event)
             assert len(erased["kept_invoices"]) == 1
             assert [kept["reference"] for kept in erased["kept_references"]] == [REFERENCE]
-            assert {*(await erase(house, course[1]))["other_events"]} == {*course} - {course[1]}
-            assert (await erase(house, pass_events[1]))["other_events"] == pass_events[:1]
-            await all_sent(house)
-            stored = await everything(house, office.mailbox, events)
+            assert {*(await erase(platform, course[1]))["other_events"]} == {*course} - {course[1]}
+            assert (await erase(platform, pass_events[1]))["other_events"] == pass_events[:1]
+            await wait_until_all_sent(platform)
+            stored = await readable_data(platform, office.mailbox, events)
         finally:
             await office.notification.stop()
         assert places_with(stored, *TRACES) == set()
-        assert places_with(stored, OF_BOB) >= {"paying-account", "refund-file", "payment-question"}
+        assert places_with(stored, BOB_IBAN) >= {"paying-account", "refund-file", "payment-question"}
         assert places_with(stored, "phone-of-dora") == {"wallet-pass", "wallet-phone"}
         assert event in places_with(stored, "cleo@")
-        assert sorted(question["amount_minor"] for question in await Treasurer(house).questions()) == [
+        assert sorted(
+            question["amount_minor"] for question in await StatementImporter(platform).questions()
+        ) == [
             777,
             888,
         ]
 
 
-async def check_exports(house, events, links):
-    export = await succeeded(house.organizer.get("/v1/people/export", params={"email": EMAIL}))
+async def check_exports(platform, events, links):
+    export = await successful_json(platform.organizer.get("/v1/people/export", params={"email": EMAIL}))
     by_event = {event_data["event"]: event_data for event_data in export["events"]}
     assert by_event.keys() == {*events}
     assert [invoice["buyer"]["name"] for invoice in by_event[events[0]]["invoices"]] == [ADDRESS["name"]]
@@ -316,7 +343,7 @@ async def check_exports(house, events, links):
     assert sorted((payment["source"], payment["amount_minor"]) for payment in export["payments"]) == [
         ("by_hand", 2500), ("by_hand", 3000), ("provider", 2500), ("transfer", -2500), ("transfer", 2500),
     ]  # fmt: skip
-    accounts = [("payment", PAID_FROM), ("entered", ENTERED), ("refund_file", ENTERED)]
+    accounts = [("payment", PAYING_IBAN), ("entered", ENTERED_IBAN), ("refund_file", ENTERED_IBAN)]
     assert [(account["origin"], account["iban"]) for account in export["bank_accounts"]] == accounts
     assert sorted(payment["amount_minor"] for payment in export["unmatched_payments"]) == [777, 999]
     assert [phone["device"] for phone in export["wallet_devices"]] == [PHONE]
@@ -324,7 +351,7 @@ async def check_exports(house, events, links):
     assert not [link for link in links.values() if link in str(export)]
 
     link_exports = {
-        name: await succeeded(house.public.get(f"/v1/registrations/{link}/export"))
+        name: await successful_json(platform.public.get(f"/v1/registrations/{link}/export"))
         for name, link in links.items()
     }
     assert link_exports["refunded"]["bank_accounts"] == export["bank_accounts"]
@@ -332,98 +359,104 @@ async def check_exports(house, events, links):
     assert link_exports["online"]["wallet_devices"] == export["wallet_devices"]
     assert [payment["reference"] for payment in link_exports["passed on"]["payments"]] == [REFERENCE]
     assert link_exports["passed on"]["events"][0]["invoices"] == by_event[events[0]]["invoices"]
-    assert not re.search(f"{PAID_FROM}|{NEW_EMAIL}|throne|{REFERENCE}", str(link_exports["online"]))
-    assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{OF_BOB}", str([export, link_exports]))
+    assert not re.search(f"{PAYING_IBAN}|{NEW_EMAIL}|throne|{REFERENCE}", str(link_exports["online"]))
+    assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{BOB_IBAN}", str([export, link_exports]))
     for link in links.values():
-        page = await house.public.get(f"/r/{link}/details", follow_redirects=True)
+        page = await platform.public.get(f"/r/{link}/details", follow_redirects=True)
         assert f'href="/v1/registrations/{link}/export"' in page.text
 
-    holder = await succeeded(house.organizer.get("/v1/people/export", params={"email": "cleo@example.org"}))
+    holder = await successful_json(
+        platform.organizer.get("/v1/people/export", params={"email": "cleo@example.org"})
+    )
     assert not re.search(f"(?i)zenobia|{ADDRESS['name']}", str(holder))
-    reader = house.client(await house.new_key("read"))
-    assert PAID_FROM not in str(await succeeded(reader.get("/v1/people/export", params={"email": EMAIL})))
+    reader = platform.client(await platform.new_key("read"))
+    assert PAYING_IBAN not in str(
+        await successful_json(reader.get("/v1/people/export", params={"email": EMAIL}))
+    )
 
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_the_account_that_paid_is_in_both_exports(rules_version):
     """Under rules 10, the account is stored in the format of release 0.7.0."""
-    async with a_house(rules_version=rules_version) as house:
-        await house.adopted()
-        event = await house.open_event(**TERMS)
-        registration, link = await register(house, event, "Zenobia")
-        await BankOffice(house, event).import_transfer(registration, PAID_FROM, 25, "Zenobia Q")
-        await BankOffice(house, event).refund(registration)
+    async with running_platform(rules_version=rules_version) as platform:
+        await platform.adopted()
+        event = await platform.open_event(**TERMS)
+        registration, link = await register(platform, event, "Zenobia")
+        await BankOffice(platform, event).import_transfer(registration, PAYING_IBAN, 25, "Zenobia Q")
+        await BankOffice(platform, event).refund(registration)
         for path in (f"/v1/people/export?email={EMAIL}", f"/v1/registrations/{link}/export"):
-            (account,) = (await succeeded(house.organizer.get(path)))["bank_accounts"]
-            assert (account["holder"], account["iban"]) == ("Zenobia Q", PAID_FROM)
-        assert [refund["amount_minor"] for refund in (await erase(house, event))["not_returned"]] == [2500]
+            (account,) = (await successful_json(platform.organizer.get(path)))["bank_accounts"]
+            assert (account["holder"], account["iban"]) == ("Zenobia Q", PAYING_IBAN)
+        assert [refund["amount_minor"] for refund in (await erase(platform, event))["not_returned"]] == [2500]
 
 
 async def test_an_entered_iban_shows_nobody_elses_payments():
     """Anybody can type another person's IBAN as their refund account."""
-    async with a_house() as house:
-        event = await house.open_event(**TERMS)
-        bank = BankOffice(house, event)
-        registration, link = await register(house, event, "Zenobia")
+    async with running_platform() as platform:
+        event = await platform.open_event(**TERMS)
+        bank = BankOffice(platform, event)
+        registration, link = await register(platform, event, "Zenobia")
         await bank.pay(registration, 2500)
         await bank.refund(registration)
-        account = {"account_holder": "Zenobia", "iban": OF_BOB}
-        await succeeded(house.public.put(f"/v1/registrations/{link}/refund-account", json=account))
-        await Treasurer(house).send(statement(f"2031-01-03,8.88,Bob B,{OF_BOB},gift"))
+        account = {"account_holder": "Zenobia", "iban": BOB_IBAN}
+        await successful_json(platform.public.put(f"/v1/registrations/{link}/refund-account", json=account))
+        await StatementImporter(platform).send(statement(f"2031-01-03,8.88,Bob B,{BOB_IBAN},gift"))
         for path in (f"/v1/people/export?email={EMAIL}", f"/v1/registrations/{link}/export"):
-            assert (await succeeded(house.organizer.get(path)))["unmatched_payments"] == []
+            assert (await successful_json(platform.organizer.get(path)))["unmatched_payments"] == []
 
 
-async def names_on(house, events):
+async def names_on(platform, events):
     rows = [
-        (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] for event in events
+        (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        for event in events
     ]
     return [str(items).lower().count("zenobia@") for items in rows]
 
 
 async def test_a_guest_is_erased_on_all_dates_of_the_booking():
-    async with a_house() as house:
-        await house.adopted()
-        _, course = await a_course(house)
+    async with running_platform() as platform:
+        await platform.adopted()
+        _, course = await create_course_series(platform)
         body = booking(course, payment="at_door")
         for date in body["dates"]:
             date["seats"] = [{"category": "std", "attendee": {"name": "Zenobia", "email": EMAIL}}]
-        await succeeded(book_dates(house, body))
-        assert all(await names_on(house, course))
-        await erase(house, course[0])
+        await successful_json(book_dates(platform, body))
+        assert all(await names_on(platform, course))
+        await erase(platform, course[0])
 
         async def is_erased():
-            return not any(await names_on(house, course))
+            return not any(await names_on(platform, course))
 
         await eventually(is_erased)
-        assert "ada@" in (await house.organizer.get(f"/v1/events/{course[-1]}/registrations")).text
+        assert "ada@" in (await platform.organizer.get(f"/v1/events/{course[-1]}/registrations")).text
 
 
 async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent():
-    async with a_house() as house:
-        series, _ = await a_sale(house)
-        events = [date["event"] for date in (await dates(house, series))[:3]]
-        await succeeded(book_dates(house, booking(events[:2], "Zenobia", payment="at_door")))
-        await register(house, events[2], "Zenobia", "at_door")
+    async with running_platform() as platform:
+        series, _ = await create_pass_sale(platform)
+        events = [date["event"] for date in (await dates(platform, series))[:3]]
+        await successful_json(book_dates(platform, booking(events[:2], "Zenobia", payment="at_door")))
+        await register(platform, events[2], "Zenobia", "at_door")
         path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": strong_key()}
         first, again = [
-            await succeeded(house.organizer.post(path, json={"email": EMAIL}, headers=headers)) for _ in "12"
+            await successful_json(platform.organizer.post(path, json={"email": EMAIL}, headers=headers))
+            for _ in "12"
         ]
         assert (first["other_events"], again) == ([events[1]], first)
 
         async def only_the_last_is_left():
-            return [bool(count) for count in await names_on(house, events)] == [False, False, True]
+            return [bool(count) for count in await names_on(platform, events)] == [False, False, True]
 
         await eventually(only_the_last_is_left)
 
 
 async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
-    async with a_house() as house:
-        _, course = await a_course(house)
-        await succeeded(book_dates(house, booking(course, "Zenobia", payment="at_door")))
-        key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], house.entropy, house.clock)
-        await house.access.add(replace(key, events=tuple(course[:2])))
+    async with running_platform() as platform:
+        _, course = await create_course_series(platform)
+        await successful_json(book_dates(platform, booking(course, "Zenobia", payment="at_door")))
+        key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
+        await platform.access.add(replace(key, events=tuple(course[:2])))
         path = f"/v1/events/{course[0]}/erasures"
-        erased = await succeeded(house.client(secret).post(path, json={"email": EMAIL}))
+        erased = await successful_json(platform.client(secret).post(path, json={"email": EMAIL}))
         assert (erased["other_events"], erased["inaccessible_events"]) == ([course[1]], len(course) - 2)
-        assert all(await names_on(house, course[2:]))
+        assert all(await names_on(platform, course[2:]))

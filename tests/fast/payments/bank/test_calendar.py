@@ -6,15 +6,15 @@ Simulated time starts on 4 March 2031.
 
 import pytest
 
-from tests.support.house import EVENT, notices_of, person
 from tests.support.outages import in_simulated_time
-from tests.support.payments.questions import Treasurer, statement
-from tests.support.payments.restores import a_restored_shop
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.questions import StatementImporter, statement
+from tests.support.payments.restores import restorable_shop
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import EVENT, notices_of, person
 from tests.support.tasks.causes import starting_in
-from tests.support.tasks.stage import let_review, listed, member
+from tests.support.tasks.stage import advance_to_task_review, member, tasks_of_kind
 
-DAY = 24 * 60
+DAY_MINUTES = 24 * 60
 CALENDAR = TERMS | {"transfers_in_time": True, "transfer_grace_days": 7}
 
 
@@ -32,13 +32,13 @@ def _payment(order, day="2031-03-06", amount="25.00"):
 @in_simulated_time
 async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_offered):
     """The limit applies neither to organizers nor to events without `transfers_in_time`."""
-    async with a_restored_shop() as shop:
-        event = await shop.house.open_event(**settings, **starting_in(shop, hours=hours))
-        page = await shop.house.public.get(f"/e/{event}?n.std=1&step=details")
+    async with restorable_shop() as shop:
+        event = await shop.platform.open_event(**settings, **starting_in(shop, hours=hours))
+        page = await shop.platform.public.get(f"/e/{event}?n.std=1&step=details")
         assert ('value="transfer"' in page.text) is is_offered
         body = person(payment="transfer")
-        assert (await shop.house.register(event, body)).is_success is is_offered
-        assert (await shop.house.organizer.post(f"/v1/events/{event}/registrations", json=body)).is_success
+        assert (await shop.platform.register(event, body)).is_success is is_offered
+        assert (await shop.platform.organizer.post(f"/v1/events/{event}/registrations", json=body)).is_success
 
 
 @pytest.mark.parametrize(
@@ -46,16 +46,18 @@ async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_off
 )
 @in_simulated_time
 async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due, ends):
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         start = {"time_zone": "UTC", "starts_at": starting_in(shop, days=days)["starts_at"][:11] + "10:00"}
-        order = await paid_by_transfer(shop.house, await shop.house.open_event(**CALENDAR, **start), "Ada")
+        order = await order_by_transfer(
+            shop.platform, await shop.platform.open_event(**CALENDAR, **start), "Ada"
+        )
         assert due in order["hold_deadline"]
-        notices = await notices_of(shop.house)
-        await let_review(min(days - 1, 10) * DAY + 10)
+        notices = await notices_of(shop.platform)
+        await advance_to_task_review(min(days - 1, 10) * DAY_MINUTES + 10)
         overdue = await _read(shop, order)
         assert overdue["overdue_since"] == order["hold_deadline"] and ends in overdue["hold_deadline"]
-        assert await notices_of(shop.house) == notices
-        await let_review(7 * DAY)
+        assert await notices_of(shop.platform) == notices
+        await advance_to_task_review(7 * DAY_MINUTES)
         assert (await _read(shop, order))["status"] == "expired"
 
 
@@ -71,13 +73,13 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
 )
 @in_simulated_time
 async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, status):
-    async with a_restored_shop(**CALENDAR) as shop:
-        ada, bob = [await paid_by_transfer(shop.house, shop.event, name) for name in ("Ada", "Bob")]
-        await let_review(12 * DAY)
-        treasurer, file = Treasurer(shop.house), statement(_payment(ada), *rows)
+    async with restorable_shop(**CALENDAR) as shop:
+        ada, bob = [await order_by_transfer(shop.platform, shop.event, name) for name in ("Ada", "Bob")]
+        await advance_to_task_review(12 * DAY_MINUTES)
+        treasurer, file = StatementImporter(shop.platform), statement(_payment(ada), *rows)
         preview = await treasurer.send(file, "?dry_run=true")
         assert preview["summary"].get("released", 0) == (status == "expired")
-        assert (await listed(shop, "transfers_overdue"))[0]["count"] == 2
+        assert (await tasks_of_kind(shop, "transfers_overdue"))[0]["count"] == 2
         await treasurer.send(file)
         assert [(await _read(shop, order))["status"] for order in (ada, bob)] == ["confirmed", status]
 
@@ -85,25 +87,25 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
 @in_simulated_time
 async def test_a_statement_of_another_account_and_an_extension_keep_the_reservation():
     """Neither bank statement covers the reservation's current deadline on its account."""
-    async with a_restored_shop(**CALENDAR) as shop:
+    async with restorable_shop(**CALENDAR) as shop:
         other = {"transfer": {"account_holder": "Acme", "iban": "GB82WEST12345698765432"}}
-        bob = await paid_by_transfer(shop.house, await shop.house.open_event(payment=other), "Bob")
-        ada = await paid_by_transfer(shop.house, shop.event, "Ada")
-        await let_review(12 * DAY)
-        await Treasurer(shop.house).send(statement(_payment(bob, "2031-03-15")))
+        bob = await order_by_transfer(shop.platform, await shop.platform.open_event(payment=other), "Bob")
+        ada = await order_by_transfer(shop.platform, shop.event, "Ada")
+        await advance_to_task_review(12 * DAY_MINUTES)
+        await StatementImporter(shop.platform).send(statement(_payment(bob, "2031-03-15")))
         await shop.post(f"/v1/registrations/{ada['id']}/extend", ttl_s=3600)
-        await Treasurer(shop.house, shop.event).send(statement("2031-03-15,9.00,Shop,,Rent"))
+        await StatementImporter(shop.platform, shop.event).send(statement("2031-03-15,9.00,Shop,,Rent"))
         assert (await _read(shop, ada))["status"] == "held"
 
 
 @pytest.mark.parametrize("is_taken", [False, True])
 @in_simulated_time
 async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken):
-    async with a_restored_shop(**CALENDAR, pools=[{"key": "main", "capacity": 1}]) as shop:
-        created = (await shop.house.register(shop.event, person(payment="transfer"))).json()
+    async with restorable_shop(**CALENDAR, pools=[{"key": "main", "capacity": 1}]) as shop:
+        created = (await shop.platform.register(shop.event, person(payment="transfer"))).json()
         ada = created["registration"]
-        await let_review(11 * DAY)
-        page = (await shop.house.public.get(f"/r/{created['link']}")).text
+        await advance_to_task_review(11 * DAY_MINUTES)
+        page = (await shop.platform.public.get(f"/r/{created['link']}")).text
         assert "overdue" in page and "21 March" not in page and "IBAN" in page
         owner, path = await member(shop), f"/console/events/{shop.event}/people?pending=transfer"
         assert "Release overdue" in await owner.open(path)
@@ -112,45 +114,45 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
         await shop.settle()
         assert (await _read(shop, ada))["status"] == "expired"
         if is_taken:
-            await paid_by_transfer(shop.house, shop.event, "Bob")
-        await Treasurer(shop.house).send(statement(_payment(ada)))
-        await let_review()
+            await order_by_transfer(shop.platform, shop.event, "Bob")
+        await StatementImporter(shop.platform).send(statement(_payment(ada)))
+        await advance_to_task_review()
         assert (await _read(shop, ada))["status"] == ("expired" if is_taken else "confirmed")
-        assert len(await listed(shop, "refunds")) == is_taken
+        assert len(await tasks_of_kind(shop, "refunds")) == is_taken
 
 
 @in_simulated_time
 async def test_an_addon_has_a_grace_period_of_its_own():
     """Releasing the add-on leaves the ticket valid."""
     meal = {"key": "meal", "title": "Meal", "price": {"amount_minor": 900}, "addon_to": [], "pools": ["main"]}
-    async with a_restored_shop(**CALENDAR, categories=[*EVENT["categories"], meal]) as shop:
-        ada = await paid_by_transfer(shop.house, shop.event, "Ada")
-        await Treasurer(shop.house).send(statement(_payment(ada, "2031-03-04")))
+    async with restorable_shop(**CALENDAR, categories=[*EVENT["categories"], meal]) as shop:
+        ada = await order_by_transfer(shop.platform, shop.event, "Ada")
+        await StatementImporter(shop.platform).send(statement(_payment(ada, "2031-03-04")))
         await shop.post(f"/v1/registrations/{ada['id']}/addons", seat=1, category="meal")
-        await let_review(12 * DAY)
+        await advance_to_task_review(12 * DAY_MINUTES)
         assert "overdue_since" in await _read(shop, ada)
-        await Treasurer(shop.house).send(statement("2031-03-15,-9.00,Shop,,Rent"))
+        await StatementImporter(shop.platform).send(statement("2031-03-15,-9.00,Shop,,Rent"))
         order = await _read(shop, ada)
         assert (order["status"], order["payment"]["due_minor"]) == ("confirmed", 0)
 
 
 @in_simulated_time
 async def test_due_transfer_is_found_behind_many_older_reservations():
-    async with a_restored_shop(**TERMS, pools=[{"key": "main", "capacity": 300}]) as shop:
+    async with restorable_shop(**TERMS, pools=[{"key": "main", "capacity": 300}]) as shop:
         for number in range(201):
-            await paid_by_transfer(shop.house, shop.event, f"Guest{number}")
+            await order_by_transfer(shop.platform, shop.event, f"Guest{number}")
         change = {"payment": {"transfer": {"days": 1}}}
-        assert (await shop.house.organizer.patch(f"/v1/events/{shop.event}", json=change)).is_success
-        assert not await listed(shop, "transfers_due")
-        await paid_by_transfer(shop.house, shop.event, "Ada")
-        await let_review()
-        assert await listed(shop, "transfers_due")
+        assert (await shop.platform.organizer.patch(f"/v1/events/{shop.event}", json=change)).is_success
+        assert not await tasks_of_kind(shop, "transfers_due")
+        await order_by_transfer(shop.platform, shop.event, "Ada")
+        await advance_to_task_review()
+        assert await tasks_of_kind(shop, "transfers_due")
 
 
 @pytest.mark.parametrize(("rules", "settings"), [(12, (True, 7)), (11, (False, 0))])
 @in_simulated_time
 async def test_console_enables_transfer_deadlines_for_new_events_from_rules_12(rules, settings):
-    async with a_restored_shop(rules_version=rules) as shop:
+    async with restorable_shop(rules_version=rules) as shop:
         owner = await member(shop)
         await owner.open("/console/events/new")
         times = {"begins": "2031-06-01T18:00", "ends": "2031-06-01T20:00", "time_zone": "UTC"}
@@ -164,8 +166,8 @@ async def test_late_course_booking_is_due_before_the_first_day_a_transfer_can_re
     """The course began on 5 March, and its next day is too close."""
     days = {"starts_at": "2031-03-05T18:00", "ends_at": "2031-03-05T20:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": days["starts_at"], "ends_at": "2031-03-19T20:00"}
-    async with a_restored_shop(**CALENDAR, **times, days=days) as shop:
-        await let_review(7 * DAY)
-        assert "03-18T17:00" in (await paid_by_transfer(shop.house, shop.event, "Ada"))["hold_deadline"]
-        await let_review(6 * DAY)
-        assert (await shop.house.register(shop.event, person("Bob", payment="transfer"))).is_client_error
+    async with restorable_shop(**CALENDAR, **times, days=days) as shop:
+        await advance_to_task_review(7 * DAY_MINUTES)
+        assert "03-18T17:00" in (await order_by_transfer(shop.platform, shop.event, "Ada"))["hold_deadline"]
+        await advance_to_task_review(6 * DAY_MINUTES)
+        assert (await shop.platform.register(shop.event, person("Bob", payment="transfer"))).is_client_error

@@ -2,33 +2,38 @@
 
 import pytest
 
-from tests.support.house import person
-from tests.support.payments.questions import Treasurer
-from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.series.course_transfers import a_school, reference_on
+from tests.support.payments.questions import StatementImporter
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import person
+from tests.support.series.course_transfers import invoicing_platform, reference_on
 from tests.support.site.order_page import sums
 
 BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 
 
-async def transferred(house, *, invoiced, paid_minor=0):
+async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
     """Transfer Ada's registration to Bo. Return the office, the original registration and both page paths."""
-    office = Office(house, await house.open_event(**TERMS))
-    ada = await paid_by_transfer(house, office.event, "Ada")
+    office = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await order_by_transfer(platform, office.event, "Ada")
     path = f"/v1/registrations/{ada['id']}"
     if paid_minor:
         await office.pay(ada, paid_minor)
     if invoiced:
-        assert (await house.organizer.post(f"{path}/invoices", json={"buyer": BUYER})).is_success
+        assert (await platform.organizer.post(f"{path}/invoices", json={"buyer": BUYER})).is_success
     assert (
-        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
     ).is_success
-    return office, ada, f"/r/{house.signer.order_link(ada['id'], 1)}", f"/r/{house.signer.link(ada['id'], 2)}"
+    return (
+        office,
+        ada,
+        f"/r/{platform.signer.order_link(ada['id'], 1)}",
+        f"/r/{platform.signer.link(ada['id'], 2)}",
+    )
 
 
-async def page(house, path):
-    response = await house.public.get(path)
+async def page(platform, path):
+    response = await platform.public.get(path)
     assert response.status_code == 200
     return response.text
 
@@ -38,40 +43,42 @@ async def page(house, path):
 @pytest.mark.parametrize("euros", [25, 30])
 async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
     """The bank account has the other holder's name. An amount of 30 euros needs the organizer's review."""
-    async with a_school() as house:
-        office, ada, adas_page, bos_page = await transferred(house, invoiced=invoiced)
-        references = {"Ada": ada["payment"]["reference"], "Bo": reference_on(await page(house, bos_page))}
+    async with invoicing_platform() as platform:
+        office, ada, adas_page, bos_page = await transfer_to_bo(platform, invoiced=invoiced)
+        references = {"Ada": ada["payment"]["reference"], "Bo": reference_on(await page(platform, bos_page))}
         assert references["Ada"] != references["Bo"]
         if invoiced:
-            assert reference_on(await page(house, adas_page)) == references["Ada"]
-        other, treasurer = "Bo" if payer == "Ada" else "Ada", Treasurer(house)
+            assert reference_on(await page(platform, adas_page)) == references["Ada"]
+        other, treasurer = "Bo" if payer == "Ada" else "Ada", StatementImporter(platform)
         await treasurer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
         for question in await treasurer.questions():
             assert (await treasurer.answer(question)).is_success
         await office.refund(ada)
         assert await office.owed() == [(payer, euros * 100, IBAN, None)]
-        shown = [f"… {IBAN[-4:]}" in await page(house, path) for path in (adas_page, bos_page)]
+        shown = [f"… {IBAN[-4:]}" in await page(platform, path) for path in (adas_page, bos_page)]
         assert shown == [payer == "Ada", payer == "Bo"]
 
 
 async def test_a_reference_that_the_organizer_types_names_the_payer():
     """The reference takes precedence although the new holder owes the money."""
-    async with a_school() as house:
-        office, ada, _, _ = await transferred(house, invoiced=False)
+    async with invoicing_platform() as platform:
+        office, ada, _, _ = await transfer_to_bo(platform, invoiced=False)
         body = {"amount_minor": 2500, "source": "transfer", "reference": ada["payment"]["reference"].lower()}
-        assert (await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)).is_success
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+        ).is_success
         await office.refund(ada)
         assert [name for name, *_ in await office.owed()] == ["Ada"]
 
 
 async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
-    async with a_school(rules_version=10) as house:
-        office, ada, _, bos_page = await transferred(house, invoiced=False)
-        await house.pause()
-        house._rules_version = 11
-        await house.decide()
-        await house.adopted()
-        assert reference_on(await page(house, bos_page)) == ada["payment"]["reference"]
+    async with invoicing_platform(rules_version=10) as platform:
+        office, ada, _, bos_page = await transfer_to_bo(platform, invoiced=False)
+        await platform.pause()
+        platform._rules_version = 11
+        await platform.decide()
+        await platform.adopted()
+        assert reference_on(await page(platform, bos_page)) == ada["payment"]["reference"]
         await office.import_transfer(ada, OTHER, 25, "Bo")
         await office.refund(ada)
         assert await office.owed() == [("Bo", 2500, OTHER, None)]
@@ -80,15 +87,15 @@ async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
 @pytest.mark.parametrize("invoiced", [False, True])
 async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
     """Payments by others are shown only if they reduce the reader's debt."""
-    async with a_school() as house:
-        office, _, adas_page, bos_page = await transferred(house, invoiced=invoiced, paid_minor=1000)
-        bo = {"payment": {"reference": reference_on(await page(house, bos_page))}}
+    async with invoicing_platform() as platform:
+        office, _, adas_page, bos_page = await transfer_to_bo(platform, invoiced=invoiced, paid_minor=1000)
+        bo = {"payment": {"reference": reference_on(await page(platform, bos_page))}}
         await office.import_transfer(bo, OTHER, 5, "Bo")
-        ada_sums, bo_sums = sums(await page(house, adas_page)), sums(await page(house, bos_page))
+        ada_sums, bo_sums = sums(await page(platform, adas_page)), sums(await page(platform, bos_page))
         assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
             "€5.00",
             "€10.00",
             "€10.00",
         )
         assert (ada_sums["Paid"], ada_sums.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
-        assert "Someone else paid for this ticket" not in await page(house, bos_page)
+        assert "Someone else paid for this ticket" not in await page(platform, bos_page)

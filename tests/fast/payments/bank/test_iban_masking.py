@@ -5,8 +5,8 @@ from itertools import product
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.payments.refund_files import IBAN, OTHER, STATEMENT, Office
+from tests.support.console.browsing import running_console
+from tests.support.payments.refund_files import IBAN, OTHER, STATEMENT, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from veltrix.formatting.formats import format_iban
 from veltrix.ports.members import Role
@@ -29,20 +29,20 @@ def test_only_ibans_with_valid_check_digits_are_masked(text, masked):
     assert mask_ibans_in(text) == masked
 
 
-async def with_bank_data(house):
+async def create_bank_data(platform):
     """Create paying and entered accounts, a refund file and an unmatched payment.
 
     Return values for path parameters.
     """
-    office = Office(house, await house.open_event(**TERMS))
+    office = RefundFileClient(platform, await platform.open_event(**TERMS))
     ada, bo = await office.paid("Ada", PAYING), await office.paid("Bo", PAYING)
     await office.refund(ada)
     account = {"account_holder": "Somebody", "iban": OTHER}
-    await house.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
+    await platform.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
     file = await office.make()
     await office.refund(bo)
     statement = STATEMENT.format(iban=UNMATCHED, reference=f"Gift from {format_iban(IN_TEXT)}")
-    await house.organizer.post(
+    await platform.organizer.post(
         f"{office.path}/payments", content=statement, headers={"content-type": "text/csv"}
     )
     people = [ada["id"], bo["id"]]
@@ -67,9 +67,9 @@ async def paths_with(client, router, values, needles):
 
 
 async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
-    async with a_console() as (house, _, browser):
-        values, router = await with_bank_data(house), house.service.app.paths
-        reader, viewer = house.client(await house.new_key("read")), await browser(Role.VIEWER)
+    async with running_console() as (platform, _, browser):
+        values, router = await create_bank_data(platform), platform.service.app.paths
+        reader, viewer = platform.client(await platform.new_key("read")), await browser(Role.VIEWER)
         masked = [f"{iban[:4]}…{iban[-4:]}" for iban in IBANS]
         for client, examples in (
             (reader, {"/v1/payment-questions", "/v1/registrations/{ref}/history"}),
@@ -77,4 +77,6 @@ async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
         ):
             assert await paths_with(client, router, values, IBANS) == set()
             assert await paths_with(client, router, values, masked) >= examples
-        assert OTHER in (await house.organizer.get(f"/v1/events/{values['event'][0]}/transfer-refunds")).text
+        assert (
+            OTHER in (await platform.organizer.get(f"/v1/events/{values['event'][0]}/transfer-refunds")).text
+        )

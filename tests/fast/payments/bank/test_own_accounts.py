@@ -6,9 +6,9 @@ import random
 import msgspec
 import pytest
 
-from tests.support.house import a_house
-from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import OWN_IBAN, TERMS
+from tests.support.platform import running_platform
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
 from veltrix.records.refund_accounts import BankAccount
 
@@ -71,51 +71,53 @@ def test_the_payers_account_is_kept(file):
 @pytest.mark.parametrize("is_stored", [False, True])
 async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
     """This covers the accounts of all events, even if an earlier release stored one as the payer's."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         transfer = TERMS["payment"]["transfer"] | {"iban": SECOND}
-        await house.open_event(slug="second", payment={"transfer": transfer})
-        office = Office(house, await house.open_event(**TERMS))
+        await platform.open_event(slug="second", payment={"transfer": transfer})
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", "" if is_stored else own)
         if is_stored:
-            await store(house, ada, BankAccount("Ada", own), entered=False)
+            await store(platform, ada, BankAccount("Ada", own), entered=False)
         await office.refund(ada)
         (refund,) = await office.refunds()
         assert (refund["account"], refund["obstacle"]) == (None, "no_account")
         assert (await office.make())["type"].endswith("no_refund_by_file")
 
 
-async def store(house, registration_view, account, *, entered):
+async def store(platform, registration_view, account, *, entered):
     """Store an account as release 0.7.0 did."""
-    registration = await house.ledger.registration(registration_view["id"])
-    accounts = house.service.base.stores.refund_accounts
-    await accounts.save_for_registration("acme", registration, account, house.clock.now_ms(), entered=entered)
+    registration = await platform.ledger.registration(registration_view["id"])
+    accounts = platform.service.base.stores.refund_accounts
+    await accounts.save_for_registration(
+        "acme", registration, account, platform.clock.now_ms(), entered=entered
+    )
 
 
 async def test_the_account_that_pays_a_refund_cannot_receive_it():
     """Buyers sometimes copy the organizer's IBAN from the payment instructions."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada")
         await office.refund(ada)
-        response = await house.organizer.put(
+        response = await platform.organizer.put(
             f"/v1/registrations/{ada['id']}/refund-account", json={"account_holder": "Ada", "iban": OWN_IBAN}
         )
         assert response.status_code == 422
         assert "organizer" in response.text
-        await store(house, ada, BankAccount("Ada", OWN_IBAN), entered=True)
+        await store(platform, ada, BankAccount("Ada", OWN_IBAN), entered=True)
         assert [refund["obstacle"] for refund in await office.refunds()] == ["own_account"]
         assert (await office.make())["type"].endswith("no_refund_by_file")
 
 
 async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
     """The event's account can change while a file is open."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         await office.refund(await office.paid("Ada", IBAN))
         file = await office.make()
         patch = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"iban": IBAN}}}
-        assert (await house.organizer.patch(office.path, json=patch)).is_success
-        response = await house.organizer.get(f"{office.path}/refund-files/{file['id']}")
+        assert (await platform.organizer.patch(office.path, json=patch)).is_success
+        response = await platform.organizer.get(f"{office.path}/refund-files/{file['id']}")
         assert response.json()["type"].endswith("refund_file_outdated")
 
 
@@ -156,10 +158,10 @@ def test_payment_with_an_unreadable_date_is_kept_in_camt_and_mt940():
 
 
 async def test_the_report_names_unreadable_amounts_and_dates():
-    async with a_house() as house:
-        event = await house.open_event(**TERMS)
+    async with running_platform() as platform:
+        event = await platform.open_event(**TERMS)
         rows = ["2026-12-04,Ina,about 25.00", "2026-12-04,Tom,9.00", "####,Eva,8.00"]
-        response = await house.organizer.post(
+        response = await platform.organizer.post(
             f"/v1/events/{event}/payments?dry_run=true",
             content="\n".join(["Date,Name,Amount", *rows]).encode(),
             headers={"content-type": "text/csv"},

@@ -4,56 +4,56 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import person
-from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.console.browsing import running_console
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import person
 
-STRANGERS = {"account_holder": "Somebody", "iban": OTHER}
+STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER}
 
 
-async def destinations(house, registration):
-    view = (await house.organizer.get(f"/v1/registrations/{registration['id']}/refund-account")).json()
+async def destinations(platform, registration):
+    view = (await platform.organizer.get(f"/v1/registrations/{registration['id']}/refund-account")).json()
     return [(part["account"]["iban"], part["amount_minor"], part["outdated"]) for part in view["refunds"]]
 
 
 async def test_file_with_an_entered_account_is_outdated_after_an_email_correction():
     """The person's page still shows the file's account, although a later overpayment goes to another."""
-    async with a_console() as (house, _, browser):
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_console() as (platform, _, browser):
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
         path, files = f"/v1/registrations/{ada['id']}", f"{office.path}/refund-files"
         await office.refund(ada)
-        link = house.signer.link(ada["id"], 1)
-        await house.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGERS)
+        link = platform.signer.link(ada["id"], 1)
+        await platform.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGER_ACCOUNT)
         file = await office.make()
         await office.import_transfer(ada, IBAN, 5)
         assert file["outdated"] == []
-        await house.organizer.patch(path, json={"contact": {"email": "ada@example.com"}})
-        assert (await house.organizer.get(files)).json()["items"][0]["outdated"] == [ada["id"]]
-        (transfer,) = (await house.organizer.get(f"{files}/{file['id']}/transfers")).json()["items"]
-        assert (transfer["account"], transfer["outdated"]) == (STRANGERS, True)
-        assert (await house.organizer.get(f"{path}/refund-account")).json()["account"] == STRANGERS
-        assert await destinations(house, ada) == [(OTHER, 2500, True), (IBAN, 500, False)]
+        await platform.organizer.patch(path, json={"contact": {"email": "ada@example.com"}})
+        assert (await platform.organizer.get(files)).json()["items"][0]["outdated"] == [ada["id"]]
+        (transfer,) = (await platform.organizer.get(f"{files}/{file['id']}/transfers")).json()["items"]
+        assert (transfer["account"], transfer["outdated"]) == (STRANGER_ACCOUNT, True)
+        assert (await platform.organizer.get(f"{path}/refund-account")).json()["account"] == STRANGER_ACCOUNT
+        assert await destinations(platform, ada) == [(OTHER, 2500, True), (IBAN, 500, False)]
         for page in (f"people/{ada['id']}", "payments/refunds"):
             text = await member.open(f"/console/events/{office.event}/{page}")
             assert (OTHER in text, "outdated" in text.lower()) == (True, True)
         assert "Download the file" not in text
         await member.send({"action": "sent", "file": file["id"]})
-        assert "This file for €25 is outdated" in member.asked
+        assert "This file for €25 is outdated" in member.confirmation
 
 
 async def test_a_refund_to_two_accounts_names_both():
     """The second iteration checks the same after the refund was put into a file."""
-    async with a_console() as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_console() as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
+        ada = await order_by_transfer(platform, office.event, "Ada")
         await office.import_transfer(ada, IBAN, 10)
         await office.import_transfer(ada, OTHER, 15, "Her Mother")
         await office.refund(ada)
         for _ in range(2):
-            assert await destinations(house, ada) == [(IBAN, 1000, False), (OTHER, 1500, False)]
-            page = (await house.public.get(f"/r/{house.signer.link(ada['id'], 1)}?lang=en")).text
+            assert await destinations(platform, ada) == [(IBAN, 1000, False), (OTHER, 1500, False)]
+            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert "DE89 … 3000 (€10), FR14 … 2606 (€15)" in page
             text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")
             assert (IBAN in text, OTHER in text, "Not the account that paid" in text) == (True, True, False)
@@ -62,66 +62,66 @@ async def test_a_refund_to_two_accounts_names_both():
 
 @pytest.mark.parametrize("sent_under", [10, 11])
 async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
-    async with a_console(rules_version=sent_under) as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console(rules_version=sent_under) as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
         await office.refund(ada, bo)
         file = await office.make()
         path = f"{office.path}/refund-files/{file['id']}"
-        assert (await house.organizer.post(f"{path}/returned", json={"transfer": 2})).status_code == 404
-        await house.organizer.post(f"{path}/sent")
+        assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).status_code == 404
+        await platform.organizer.post(f"{path}/sent")
         if sent_under == 10:
-            await house.pause()
-            house._rules_version = 11
-            await house.decide()
-            await house.adopted()
+            await platform.pause()
+            platform._rules_version = 11
+            await platform.decide()
+            await platform.adopted()
         page = f"/console/events/{office.event}/payments/refunds?file={file['id']}"
         assert "Returned by the bank" in await member.open(page)
         await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
-        assert member.asked.startswith("Did the bank return the €25?")
-        assert (await house.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
+        assert member.confirmation.startswith("Did the bank return the €25?")
+        assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
         assert await office.owed() == [("Bo", 2500, None, None)]
-        await house.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGERS)
+        await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
         second = await office.make()
         assert await office.transfers(second) == [(OTHER, "25.00")]
-        await house.organizer.post(f"{office.path}/refund-files/{second['id']}/sent")
-        assert (await house.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
+        await platform.organizer.post(f"{office.path}/refund-files/{second['id']}/sent")
+        assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
         assert (await office.due(ada), await office.due(bo)) == (0, 0)
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
     """Such refunds are still owed to the previous holder."""
-    async with a_console() as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)
         await office.pay(ada, 700)
         body = {"contact": person("Bo")["contact"]}
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
-        again = await paid_by_transfer(house, office.event, "Ada")
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        again = await order_by_transfer(platform, office.event, "Ada")
         await member.open(f"/console/events/{office.event}/people/{again['id']}")
         await member.send({"action": "erase"})
-        assert member.asked.startswith("Erase the data of Ada, who is owed €7?")
+        assert member.confirmation.startswith("Erase the data of Ada, who is owed €7?")
 
 
 async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
     """The erasure would remove the payer's account from the file."""
-    async with a_console() as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         file = await office.make()
         await member.open(f"/console/events/{office.event}/people/{ada['id']}")
         await member.send({"action": "erase"})
-        assert member.asked.startswith("Erase the data of Ada, who is owed €25?")
-        await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
-        due = await house.organizer.get(f"{office.path}/refunds-due", params={"email": "ada@example.org"})
+        assert member.confirmation.startswith("Erase the data of Ada, who is owed €25?")
+        await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+        due = await platform.organizer.get(f"{office.path}/refunds-due", params={"email": "ada@example.org"})
         assert due.json()["items"] == []
 
 
 async def test_saving_an_unchanged_address_changes_nothing():
     """The form of a cancelled registration is prefilled with the address."""
-    async with a_console() as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         await member.open(f"/console/events/{office.event}/people/{ada['id']}")
@@ -131,9 +131,9 @@ async def test_saving_an_unchanged_address_changes_nothing():
 
 async def test_only_the_undecided_part_is_called_undecided():
     """An overpayment is owed whatever the organizer decides about the ticket."""
-    async with a_console() as (house, _, browser):
-        office, member = Office(house, await house.open_event(**TERMS)), await browser()
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_console() as (platform, _, browser):
+        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
+        ada = await order_by_transfer(platform, office.event, "Ada")
         await office.pay(ada, 3300)
         await office.cancel(ada)
         text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")

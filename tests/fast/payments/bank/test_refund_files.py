@@ -14,10 +14,10 @@ import pytest
 import sepaxml
 import xmlschema
 
-from tests.support.house import a_house
 from tests.support.invoices.business import SELLER
-from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import running_platform
 from tests.support.site.order_page import sums, words_on
 from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
@@ -25,7 +25,7 @@ from veltrix.records.refund_accounts import BankAccount, EnteredAccount
 from veltrix.schemas.payment_methods import is_sepa
 
 SCHEMA = Path(sepaxml.__file__).parent / "schemas/pain.001.001.09.xsd"
-NAMES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}
+NAMESPACES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}
 
 
 @pytest.fixture(scope="module")
@@ -39,10 +39,10 @@ def transfers_in(content):
     root = ElementTree.fromstring(content)
     return [
         tuple(
-            transfer.findtext(path, None, NAMES)
+            transfer.findtext(path, None, NAMESPACES)
             for path in ("Cdtr/Nm", "CdtrAcct/Id/IBAN", "Amt/InstdAmt", "RmtInf/Ustrd")
         )
-        for transfer in root.iterfind(".//CdtTrfTxInf", NAMES)
+        for transfer in root.iterfind(".//CdtTrfTxInf", NAMESPACES)
     ]
 
 
@@ -65,7 +65,7 @@ def test_file_is_schema_valid_for_any_name(schema, bic):
     ]  # fmt: skip
     assert [transfer[2] for transfer in transfers] == ["0.02", "0.11", "1.01", "10.01", "100.01", "1000.01"]
     root = ElementTree.fromstring(content)
-    assert {element.text for element in root.iterfind(".//CtrlSum", NAMES)} == {"1111.17"}
+    assert {element.text for element in root.iterfind(".//CtrlSum", NAMESPACES)} == {"1111.17"}
 
 
 def test_sepa_text_is_ascii_without_outer_or_double_slashes():
@@ -102,8 +102,8 @@ def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
-    async with a_house(rules_version=rules_version) as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform(rules_version=rules_version) as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
         await office.refund(ada, bo)
         assert await office.owed() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
@@ -111,38 +111,40 @@ async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema,
         assert (first["people"], first["amount_minor"], first["state"]) == (1, 2500, "open")
         account = {"account_holder": "Bo", "iban": "fr14 2004 1010 0505 0001 3M02 606"}
         path = f"/v1/registrations/{bo['id']}/refund-account"
-        assert (await house.organizer.put(path, json=account)).status_code == 204
-        assert (await house.organizer.get(path)).json()["account"]["iban"] == "FR1420041010050500013M02606"
-        assert (await house.public.get(path)).status_code == 401
+        assert (await platform.organizer.put(path, json=account)).status_code == 204
+        assert (await platform.organizer.get(path)).json()["account"]["iban"] == "FR1420041010050500013M02606"
+        assert (await platform.public.get(path)).status_code == 401
         second = await office.make()
         assert second["people"] == 1
         assert (await office.make())["type"].endswith("no_refund_by_file")
         assert [refund[3] for refund in await office.owed()] == [first["id"], second["id"]]
 
-        content = (await house.organizer.get(f"{office.path}/refund-files/{first['id']}")).content
+        content = (await platform.organizer.get(f"{office.path}/refund-files/{first['id']}")).content
         schema.validate(content.decode())
         assert transfers_in(content) == [
             ("Ada Lowe", IBAN, "25.00", f"{ada['payment']['reference']} Party"),
         ]
         sent_path = f"{office.path}/refund-files/{first['id']}/sent"
-        responses = await asyncio.gather(*(house.organizer.post(sent_path) for _ in range(3)))
+        responses = await asyncio.gather(*(platform.organizer.post(sent_path) for _ in range(3)))
         assert any(response.is_success for response in responses)
-        assert (await house.organizer.post(sent_path)).json()["state"] == "sent"
+        assert (await platform.organizer.post(sent_path)).json()["state"] == "sent"
         assert (await office.due(ada), await office.due(bo)) == (0, -2500)
-        assert (await house.organizer.get(f"{office.path}/refund-files/{first['id']}")).status_code == 409
-        assert (await house.organizer.delete(f"{office.path}/refund-files/{first['id']}")).status_code == 409
+        assert (await platform.organizer.get(f"{office.path}/refund-files/{first['id']}")).status_code == 409
+        assert (
+            await platform.organizer.delete(f"{office.path}/refund-files/{first['id']}")
+        ).status_code == 409
         assert [refund[0] for refund in await office.owed()] == ["Bo"]
 
 
 async def test_refunds_of_a_discarded_file_go_into_the_next_file():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         file = await office.make()
         path = f"{office.path}/refund-files/{file['id']}"
-        assert [(await house.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
-        assert (await house.organizer.post(f"{path}/sent")).status_code == 409
+        assert [(await platform.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
+        assert (await platform.organizer.post(f"{path}/sent")).status_code == 409
         assert (await office.make())["people"] == 1
 
 
@@ -151,87 +153,87 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
 
     If the file is sent anyway, the response lists who was refunded twice.
     """
-    async with a_house(rules_version=10) as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform(rules_version=10) as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
         await office.refund(ada, bo)
         path = f"{office.path}/refund-files/{(await office.make())['id']}"
         await office.pay(ada, -2500)
-        refused = await house.organizer.get(path)
+        refused = await platform.organizer.get(path)
         assert refused.json()["type"].endswith("refund_file_outdated")
-        sent = (await house.organizer.post(f"{path}/sent")).json()
+        sent = (await platform.organizer.post(f"{path}/sent")).json()
         assert sent["refused"] == [ada["id"]]
         assert (await office.due(ada), await office.due(bo)) == (0, 0)
 
 
 async def test_erasure_removes_the_refund_account():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
-        await house.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
+        await platform.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
         assert await office.owed() == [(None, 2500, None, None)]
 
 
 async def test_account_entered_on_the_order_page_is_validated_and_masked():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada")
-        link = house.service.base.signer.link(ada["id"], 1)
-        assert 'name="iban"' not in (await house.public.get(f"/r/{link}")).text
+        link = platform.service.base.signer.link(ada["id"], 1)
+        assert 'name="iban"' not in (await platform.public.get(f"/r/{link}")).text
         await office.cancel(ada)
-        text = (await house.public.get(f"/r/{link}")).text
+        text = (await platform.public.get(f"/r/{link}")).text
         assert "Refund of €25 not decided yet" in text
         assert "Which account should a refund by bank transfer go to?" in text
         path, form = f"/r/{link}/refund-account", {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
-        response = await house.public.post(path, data=form)
+        response = await platform.public.post(path, data=form)
         assert (response.status_code, "not a valid IBAN" in response.text) == (422, True)
         assert "Please check the marked fields." in response.text and "'errors'" not in response.text
-        response = await house.public.post(path, data=form | {"iban": IBAN})
+        response = await platform.public.post(path, data=form | {"iban": IBAN})
         assert response.status_code == 303
-        text = (await house.public.get(response.headers["location"])).text
+        text = (await platform.public.get(response.headers["location"])).text
         assert "Account saved." in text and "DE89 … 3000" in text and IBAN not in text
         await office.waive_fee(ada)
         assert (await office.make())["people"] == 1
 
 
 async def test_account_cannot_change_while_its_refund_is_in_a_file():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         file = await office.make()
-        link = house.service.base.signer.link(ada["id"], 1)
-        page = (await house.public.get(f"/r/{link}")).text
+        link = platform.service.base.signer.link(ada["id"], 1)
+        page = (await platform.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER}
-        response = await house.public.post(f"/r/{link}/refund-account", data=typed)
+        response = await platform.public.post(f"/r/{link}/refund-account", data=typed)
         assert (response.status_code, "can no longer be changed" in response.text) == (409, True)
         path = f"/v1/registrations/{ada['id']}/refund-account"
-        assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
-        stored = await house.ledger.registration(ada["id"])
+        assert (await platform.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
+        stored = await platform.ledger.registration(ada["id"])
         entered = EnteredAccount(BankAccount("Ada", OTHER), "ada@example.org", (), False, False)
-        accounts = house.service.base.stores.refund_accounts
+        accounts = platform.service.base.stores.refund_accounts
         await accounts.save_entered("acme", order_of(stored), stored.box.key_id, entered, 1)  # a racing write
-        assert (await house.organizer.get(path)).json()["account"]["iban"] == IBAN
+        assert (await platform.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await office.owed())[0][2] == IBAN
-        await house.organizer.delete(f"{office.path}/refund-files/{file['id']}")
-        assert (await house.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
+        await platform.organizer.delete(f"{office.path}/refund-files/{file['id']}")
+        assert (await platform.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
         assert (await office.owed())[0][2] == OTHER
 
 
 async def test_order_page_explains_the_refund_at_each_stage():
-    async with a_house() as house:
+    async with running_platform() as platform:
         full_refund = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-        office = Office(house, await house.open_event(**TERMS, **full_refund))
+        office = RefundFileClient(platform, await platform.open_event(**TERMS, **full_refund))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
         pages = [
-            f"/r/{house.service.base.signer.link(registration['id'], 1)}?lang=en"
+            f"/r/{platform.service.base.signer.link(registration['id'], 1)}?lang=en"
             for registration in (ada, bo)
         ]
 
         async def read(page):
-            return (await house.public.get(page)).text
+            return (await platform.public.get(page)).text
 
         known, unknown = [
             await read(page.replace("?", "/cancel?") if "?" in page else f"{page}/cancel") for page in pages
@@ -241,23 +243,23 @@ async def test_order_page_explains_the_refund_at_each_stage():
         await office.cancel(ada)
         assert "You get €25 back By bank transfer to DE89" in words_on(await read(pages[0]))
         file = await office.make()
-        await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+        await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
         text = await read(pages[0])
         assert "€25 was refunded to your bank account on" in text
         assert "You get back" not in sums(text)
 
 
 async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         await office.refund(await office.paid("Ada", "CH9300762011623852957"), await office.paid("Bob", IBAN))
         assert [refund["obstacle"] for refund in await office.refunds()] == ["no_address", None]
         assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
-        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+        assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
         file = await office.make()
-        content = (await house.organizer.get(f"{office.path}/refund-files/{file['id']}")).text
+        content = (await platform.organizer.get(f"{office.path}/refund-files/{file['id']}")).text
         schema.validate(content)
-        address = ElementTree.fromstring(content).find(".//Dbtr/PstlAdr", NAMES)
+        address = ElementTree.fromstring(content).find(".//Dbtr/PstlAdr", NAMESPACES)
         assert [(part.tag.partition("}")[2], part.text) for part in address] == [
             ("StrtNm", "Quay Street"), ("BldgNb", "1"), ("PstCd", "20457"), ("TwnNm", "Hamburg"),
             ("Ctry", "DE"),
@@ -266,15 +268,15 @@ async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
 
 async def test_every_refund_in_a_file_has_a_name():
     """If the bank statement has no name, the buyer's is used. An entered name must contain letters."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, office.event, "Ada")
         await office.import_transfer(ada, IBAN, 25, payer="")
         await office.refund(ada)
         path = f"/v1/registrations/{ada['id']}/refund-account"
-        response = await house.organizer.put(path, json={"account_holder": "😀", "iban": OTHER})
+        response = await platform.organizer.put(path, json={"account_holder": "😀", "iban": OTHER})
         assert response.status_code == 422
         content = (
-            await house.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+            await platform.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
         ).text
         assert transfers_in(content)[0][:2] == ((await office.refunds())[0]["name"], IBAN)

@@ -8,13 +8,13 @@ From rules version 11, a refund file reserves its money in the journal. Release 
 import msgspec
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house, person
-from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.console.browsing import running_console
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import EVENT, person, running_platform
 from tests.support.series import courses
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import a_course, take, told
+from tests.support.series.date_changes import create_rebookable_series, notice_kinds, submit_date_change
 from tests.support.series.date_changes import registration as shown
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.identifiers import received_id
@@ -27,37 +27,39 @@ from veltrix.web.problems import Problem
 THIRD = "DE02120300000000202051"
 
 
-async def an_office(house):
-    return Office(house, await house.open_event(**TERMS))
+async def open_office(platform):
+    return RefundFileClient(platform, await platform.open_event(**TERMS))
 
 
-async def link_of(house, registration):
-    return house.signer.link(registration["id"], (await house.ledger.registration(registration["id"])).holder)
+async def link_of(platform, registration):
+    return platform.signer.link(
+        registration["id"], (await platform.ledger.registration(registration["id"])).holder
+    )
 
 
-async def enter(house, ref, iban):
+async def enter_account(platform, ref, iban):
     body = {"account_holder": "Somebody", "iban": iban}
-    return await house.public.put(f"/v1/registrations/{ref}/refund-account", json=body)
+    return await platform.public.put(f"/v1/registrations/{ref}/refund-account", json=body)
 
 
-async def pots(house, registration):
+async def refund_balances(platform, registration):
     """Return the undecided, owed, sending and refunded amounts."""
-    stored = await house.ledger.registration(registration["id"])
-    statement = statement_of((await house.ledger.event(stored.event)).event, stored)
+    stored = await platform.ledger.registration(registration["id"])
+    statement = statement_of((await platform.ledger.event(stored.event)).event, stored)
     return statement.undecided_minor, statement.owed_minor, statement.sending_minor, statement.refunded_minor
 
 
-async def adopt_journal(house):
-    await house.pause()
-    house._rules_version = 11
-    await house.decide()
-    await house.adopted()
+async def adopt_journal(platform):
+    await platform.pause()
+    platform._rules_version = 11
+    await platform.decide()
+    await platform.adopted()
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
-    async with a_house(rules_version=rules_version) as house:
-        office = await an_office(house)
+    async with running_platform(rules_version=rules_version) as platform:
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         await office.cancel(ada)
         assert await office.owed() == []
@@ -67,20 +69,20 @@ async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
 
 
 async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
-    async with a_house() as house:
-        office = await an_office(house)
+    async with running_platform() as platform:
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         file = await office.make()
-        assert await pots(house, ada) == (0, 0, 2500, 0)
-        by_hand = await house.organizer.post(
+        assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
+        by_hand = await platform.organizer.post(
             f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -2500}
         )
         assert by_hand.json()["type"].endswith("refund_in_progress")
-        await house.organizer.delete(f"{office.path}/refund-files/{file['id']}")
-        assert await pots(house, ada) == (0, 2500, 0, 0)
-        await house.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
-        assert await pots(house, ada) == (0, 0, 0, 2500)
+        await platform.organizer.delete(f"{office.path}/refund-files/{file['id']}")
+        assert await refund_balances(platform, ada) == (0, 2500, 0, 0)
+        await platform.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
 
 
 @pytest.mark.parametrize("appended", [False, True], ids=["before", "after"])
@@ -93,8 +95,8 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     ],
 )
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
-    async with a_house() as house:
-        office, gateway = await an_office(house), house.service.base.submitter.gateway
+    async with running_platform() as platform:
+        office, gateway = await open_office(platform), platform.service.base.submitter.gateway
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         files = path = f"{office.path}/refund-files"
@@ -110,17 +112,17 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
 
         with monkeypatch.context() as patch:
             patch.setattr(gateway, "append_and_wait", interrupted)
-            response = await house.organizer.request("DELETE" if step == "discard" else "POST", path)
+            response = await platform.organizer.request("DELETE" if step == "discard" else "POST", path)
         assert response.status_code == 503
-        await house.service.features.bank_refunds.files.schedule_old_files()
-        await house.service.features.bank_refunds.files.work.run_round()
-        assert await pots(house, ada) == expected
-        assert [file["state"] for file in (await house.organizer.get(files)).json()["items"]] == states
+        await platform.service.features.bank_refunds.files.schedule_old_files()
+        await platform.service.features.bank_refunds.files.work.run_round()
+        assert await refund_balances(platform, ada) == expected
+        assert [file["state"] for file in (await platform.organizer.get(files)).json()["items"]] == states
 
 
 async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
-    async with a_house() as house:
-        office, records = await an_office(house), house.service.base.stores.refund_files.records
+    async with running_platform() as platform:
+        office, records = await open_office(platform), platform.service.base.stores.refund_files.records
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
         await office.refund(ada, bo)
         add = records.add
@@ -138,42 +140,42 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
     """Old entries have no payment id and may include undecided money, which stays undecided if the file is
     discarded.
     """
-    async with a_house(rules_version=10) as house:
-        office, stores = await an_office(house), house.service.base.stores
+    async with running_platform(rules_version=10) as platform:
+        office, stores = await open_office(platform), platform.service.base.stores
         ada = await office.paid("Ada", IBAN)
         await office.cancel(ada)
-        old = RecordStore(house.documents, house.signer, house.entropy, "refund-file", dict)
-        accounts = RecordStore(house.documents, house.signer, house.entropy, "refund-account", dict)
+        old = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
+        accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         account = (await accounts.get("acme", ada["id"])).value
         entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
         await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=office.event))
         assert await office.owed() == [("Ada", 2500, IBAN, "refund-1")]
-        await adopt_journal(house)
-        await house.service.features.bank_refunds.files.schedule_old_files()
-        await house.service.features.bank_refunds.files.work.run_round()
-        assert await pots(house, ada) == (0, 0, 2500, 0)
+        await adopt_journal(platform)
+        await platform.service.features.bank_refunds.files.schedule_old_files()
+        await platform.service.features.bank_refunds.files.work.run_round()
+        assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
         assert await office.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
         path = f"{office.path}/refund-files/refund-1"
-        await (house.organizer.post(f"{path}/sent") if is_sent else house.organizer.delete(path))
-        assert await pots(house, ada) == ((0, 0, 0, 2500) if is_sent else (2500, 0, 0, 0))
+        await (platform.organizer.post(f"{path}/sent") if is_sent else platform.organizer.delete(path))
+        assert await refund_balances(platform, ada) == ((0, 0, 0, 2500) if is_sent else (2500, 0, 0, 0))
         assert not (await stores.refund_files.records.get("acme", "refund-1")).value.entries[0].refused
 
 
 async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
-    async with a_house(rules_version=10) as house:
-        office = await an_office(house)
+    async with running_platform(rules_version=10) as platform:
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
-        await enter(house, await link_of(house, ada), OTHER)
-        accounts = RecordStore(house.documents, house.signer, house.entropy, "refund-account", dict)
+        await enter_account(platform, await link_of(platform, ada), OTHER)
+        accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         stored = (await accounts.get("acme", ada["id"])).value
         key, content = (
-            (await house.vault.keys([stored["key"]]))[stored["key"]],
+            (await platform.vault.keys([stored["key"]]))[stored["key"]],
             msgspec.convert(stored["content"], bytes),
         )
         assert OTHER.encode() in decrypt_secret(content, key, office.event, ada["id"])
         assert (stored["holder"], stored["entered"]) == (1, True)
-        await adopt_journal(house)
+        await adopt_journal(platform)
         (refund,) = await office.refunds()
         assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
 
@@ -181,9 +183,9 @@ async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
 @pytest.mark.parametrize(("rules_version", "sizes"), [(10, [1, 1]), (11, [2])])
 async def test_two_accounts_get_their_own_money(rules_version, sizes):
     """Rules 10 have one entry for a registration, so they need two files."""
-    async with a_house(rules_version=rules_version) as house:
-        office = await an_office(house)
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_platform(rules_version=rules_version) as platform:
+        office = await open_office(platform)
+        ada = await order_by_transfer(platform, office.event, "Ada")
         await office.import_transfer(ada, IBAN, 10)
         await office.import_transfer(ada, OTHER, 15, "Her Mother")
         await office.refund(ada)
@@ -192,9 +194,9 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
         while await office.owed():
             file = await office.make()
             files.append(await office.transfers(file))
-            assert not (await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
-                "refused"
-            ]
+            assert not (
+                await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+            ).json()["refused"]
         assert [len(transfers) for transfers in files] == sizes
         assert [transfer for transfers in files for transfer in transfers] == [
             (IBAN, "10.00"),
@@ -204,25 +206,27 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
 
 async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     """The new holder's account is only for their own money. The payer can enter another one."""
-    async with a_house() as house:
-        office = await an_office(house)
-        ada = await paid_by_transfer(house, office.event, "Ada", 2)
+    async with running_platform() as platform:
+        office = await open_office(platform)
+        ada = await order_by_transfer(platform, office.event, "Ada", 2)
         await office.import_transfer(ada, IBAN, 50)
         path = f"/v1/registrations/{ada['id']}"
-        await house.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
+        await platform.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
         await office.waive_fee(ada)
-        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
-        bo = await link_of(house, ada)
-        assert (await enter(house, bo, OTHER)).status_code == 204
+        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        bo = await link_of(platform, ada)
+        assert (await enter_account(platform, bo, OTHER)).status_code == 204
         (refund,) = await office.refunds()
         assert (await office.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
-        assert "DE89 … 3000" not in (await house.public.get(f"/r/{bo}")).text
+        assert "DE89 … 3000" not in (await platform.public.get(f"/r/{bo}")).text
         body = {"account_holder": "Bo", "iban": OTHER}
-        for_ada = await house.public.put(
+        for_ada = await platform.public.put(
             f"/v1/registrations/{bo}/refund-account?order={refund['order']}", json=body
         )
         assert for_ada.json()["type"].endswith("organizers_only")
-        assert (await enter(house, house.signer.order_link(ada["id"], 1), THIRD)).status_code == 204
+        assert (
+            await enter_account(platform, platform.signer.order_link(ada["id"], 1), THIRD)
+        ).status_code == 204
         await office.refund(ada)
         assert await office.transfers(await office.make()) == [(THIRD, "50.00")]
 
@@ -238,146 +242,151 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
 )
 async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
     """Without a reference, the account or name identifies the sender. The fallback is the previous payer."""
-    async with a_house() as house:
-        office = await an_office(house)
+    async with running_platform() as platform:
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         body = {"contact": person("Bo")["contact"]}
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
-        bo = await link_of(house, ada)
-        await enter(house, bo, OTHER)
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        bo = await link_of(platform, ada)
+        await enter_account(platform, bo, OTHER)
         await office.import_transfer(ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder)
         assert await office.owed() == [(payer, 1000, iban, None)]
-        assert (f"… {iban[-4:]}" in (await house.public.get(f"/r/{bo}")).text) == (payer == "Bo")
+        assert (f"… {iban[-4:]}" in (await platform.public.get(f"/r/{bo}")).text) == (payer == "Bo")
 
 
 @pytest.mark.parametrize("new_holder", ["Bo", "Ada Bo"])
 async def test_payment_with_the_buyers_reference_after_a_ticket_transfer_is_the_buyers(new_holder):
-    async with a_house() as house:
-        office = await an_office(house)
-        ada = await paid_by_transfer(house, office.event, "Ada")
+    async with running_platform() as platform:
+        office = await open_office(platform)
+        ada = await order_by_transfer(platform, office.event, "Ada")
         contact = person("Bo")["contact"] | {"name": new_holder}
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
         await office.import_transfer(ada, IBAN, 25, "Ada Bo")
         await office.refund(ada)
-        await enter(house, await link_of(house, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER)
         assert await office.owed() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_refund_to_a_different_account_is_flagged_until_erasure():
-    async with a_console() as (house, _, browser):
-        office = await an_office(house)
+    async with running_console() as (platform, _, browser):
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         member, history = await browser(), f"/v1/registrations/{ada['id']}/history"
         page = f"/console/events/{office.event}/payments/refunds"
-        await enter(house, await link_of(house, ada), IBAN)
+        await enter_account(platform, await link_of(platform, ada), IBAN)
         assert "Not the account that paid" not in await member.open(page)
-        await enter(house, await link_of(house, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER)
         (refund,) = await office.refunds()
         assert refund["paid_from"] == [{"account_holder": "Ada Löwe", "iban": IBAN}]
         for path in (page, f"/console/events/{office.event}/people/{ada['id']}"):
             text = await member.open(path)
             assert ("Not the account that paid" in text, IBAN in text, OTHER in text) == (True, True, True)
-        entries = (await house.organizer.get(history)).json()["items"]
+        entries = (await platform.organizer.get(history)).json()["items"]
         assert [(entry["by"], entry["iban"], entry["paid_from"]) for entry in entries if "iban" in entry] == [
             ("registrant", OTHER, [IBAN])
         ]
-        await house.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
-        accounts = house.service.base.stores.refund_accounts
+        await platform.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
+        accounts = platform.service.base.stores.refund_accounts
         assert await accounts.entered("acme", [refund["order"]]) == {}
-        assert IBAN not in (await house.organizer.get(history)).text
+        assert IBAN not in (await platform.organizer.get(history)).text
 
 
-async def in_a_file_of_a_cancelled_date(house):
-    _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-    office = Office(house, events[0])
+async def file_refund_for_cancelled_date(platform):
+    _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+    office = RefundFileClient(platform, events[0])
     ada = await office.paid("Ada", IBAN)
-    await house.organizer.post(f"{office.path}/cancel")
+    await platform.organizer.post(f"{office.path}/cancel")
     await office.waive_fee(ada)
     return office, ada, await office.make(), events[1]
 
 
 @pytest.mark.parametrize("made_under", [10, 11])
 async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
-    async with a_house(rules_version=made_under) as house:
-        office, ada, file, other_date = await in_a_file_of_a_cancelled_date(house)
+    async with running_platform(rules_version=made_under) as platform:
+        office, ada, file, other_date = await file_refund_for_cancelled_date(platform)
         if made_under == 10:
-            refused = await take(house, await link_of(house, ada), other_date)
+            refused = await submit_date_change(platform, await link_of(platform, ada), other_date)
             assert (refused.status_code, "in a bank file" in refused.text) == (409, True)
-            await adopt_journal(house)
-        assert (await take(house, await link_of(house, ada), other_date)).status_code == 303
-        (new,) = (await house.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
-        assert await Office(house, other_date).due(new) == 2500
-        assert not (await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
+            await adopt_journal(platform)
+        assert (
+            await submit_date_change(platform, await link_of(platform, ada), other_date)
+        ).status_code == 303
+        (new,) = (await platform.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
+        assert await RefundFileClient(platform, other_date).due(new) == 2500
+        assert not (await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
             "refused"
         ]
-        assert await pots(house, ada) == (0, 0, 0, 2500)
+        assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
 
 
 async def test_paying_and_entered_accounts_follow_a_rebooking():
-    async with a_house() as house:
-        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        ada, office = await Office(house, events[0]).paid("Ada", IBAN), Office(house, events[1])
-        await enter(house, await link_of(house, ada), OTHER)
-        await take(house, await link_of(house, ada), events[1])
-        await office.refund(*(await house.organizer.get(f"{office.path}/registrations")).json()["items"])
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        ada, office = (
+            await RefundFileClient(platform, events[0]).paid("Ada", IBAN),
+            RefundFileClient(platform, events[1]),
+        )
+        await enter_account(platform, await link_of(platform, ada), OTHER)
+        await submit_date_change(platform, await link_of(platform, ada), events[1])
+        await office.refund(*(await platform.organizer.get(f"{office.path}/registrations")).json()["items"])
         (refund,) = await office.refunds()
         assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
 
 
 async def test_two_registrations_on_one_date_are_listed_once():
     """One date of the booking is rebooked to the booking's other date."""
-    async with a_house() as house:
-        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
-        first, second = ({"id": house.signer.read_link(date["link"]).registration} for date in dates)
-        office = Office(house, events[1])
+    async with running_platform() as platform:
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
+        first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
+        office = RefundFileClient(platform, events[1])
         for registration in (first, second):
             payment = {"amount_minor": 2500, "source": "transfer"}
-            await house.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=payment)
+            await platform.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=payment)
         await office.refund(second)
-        assert (await take(house, dates[0]["link"], events[1])).status_code == 303
-        registrations = (await house.organizer.get(f"{office.path}/registrations")).json()["items"]
+        assert (await submit_date_change(platform, dates[0]["link"], events[1])).status_code == 303
+        registrations = (await platform.organizer.get(f"{office.path}/registrations")).json()["items"]
         await office.refund(*(other for other in registrations if other["id"] != second["id"]))
         assert await office.owed() == [("Ada", 5000, None, None)]
         path = f"{office.path}/transfer-refunds"
-        cursor = (await house.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
-        assert (await house.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
+        cursor = (await platform.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
+        assert (await platform.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
 
 
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
-    async with a_house(rules_version=10) as house:
-        office = await an_office(house)
+    async with running_platform(rules_version=10) as platform:
+        office = await open_office(platform)
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
         await office.refund(ada, bo)
         await office.make()
         await office.pay(bo, -2500)
-        await adopt_journal(house)
+        await adopt_journal(platform)
         for _ in range(2):
-            (file,) = (await house.organizer.get(f"{office.path}/refund-files")).json()["items"]
+            (file,) = (await platform.organizer.get(f"{office.path}/refund-files")).json()["items"]
             assert file["outdated"] == [bo["id"]]
-            await house.service.features.bank_refunds.files.schedule_old_files()
-            await house.service.features.bank_refunds.files.work.run_round()
+            await platform.service.features.bank_refunds.files.schedule_old_files()
+            await platform.service.features.bank_refunds.files.work.run_round()
 
 
 @pytest.mark.parametrize("entered_under", [10, 11])
 @pytest.mark.parametrize("paid_from", [IBAN, ""])
 async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(paid_from, entered_under):
     """If the paying account is unknown, the holder's account is used and flagged."""
-    async with a_console(rules_version=10) as (house, _, browser):
-        office = await an_office(house)
+    async with running_console(rules_version=10) as (platform, _, browser):
+        office = await open_office(platform)
         ada = await office.paid("Ada", paid_from)
         path = f"/v1/registrations/{ada['id']}"
-        for document in await house.documents.documents(Selection("acme", "paying-account"), 10):
-            await house.documents.remove("acme", document.kind, document.id)
-        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        for document in await platform.documents.documents(Selection("acme", "paying-account"), 10):
+            await platform.documents.remove("acme", document.kind, document.id)
+        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         if entered_under == 10:
-            await enter(house, await link_of(house, ada), OTHER)
-        await adopt_journal(house)
+            await enter_account(platform, await link_of(platform, ada), OTHER)
+        await adopt_journal(platform)
         await office.refund(ada)
-        bo = await link_of(house, ada)
+        bo = await link_of(platform, ada)
         if entered_under == 11:
-            await enter(house, bo, OTHER)
+            await enter_account(platform, bo, OTHER)
         (refund,) = await office.refunds()
         assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)
         text = await (await browser()).open(f"/console/events/{office.event}/payments/refunds")
@@ -385,33 +394,39 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         assert ("Not the account that paid" in text) == (not paid_from)
         text = await (await browser()).open(f"/console/events/{office.event}/people/{ada['id']}")
         assert ("Not the account that paid" in text) == (not paid_from)
-        text = (await house.public.get(f"/r/{bo}")).text
+        text = (await platform.public.get(f"/r/{bo}")).text
         assert ("… 3000" in text, "is refunded to them" in text) == (False, bool(paid_from))
         assert await office.transfers(await office.make()) == [(paid_from or OTHER, "25.00")]
 
 
 async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
     """The payer has never seen the new holder's reference."""
-    async with a_house() as house:
-        office = await an_office(house)
+    async with running_platform() as platform:
+        office = await open_office(platform)
         ada = await office.paid("Ada", IBAN)
         seat = ada["seats"][0]["number"]
         body = {"contact": person("Bo")["contact"], "seat": seat}
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         await office.refund({"id": received_id(ada["id"], seat)})
-        file = await house.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+        file = await platform.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
         assert f"<Ustrd>{ada['payment']['reference']} " in file.text
 
 
 async def test_a_new_holder_is_not_notified_of_a_payment_for_the_buyers_other_occurrences():
     """The buyer's reference is that of the first occurrence, which they have transferred unpaid."""
-    async with a_house() as house:
-        _, events = await courses.a_course(house, **TERMS | {"categories": EVENT["categories"]})
-        created = (await book(house, booking(events, payment="transfer"))).json()
-        first, *kept = [await shown(house, date["link"]) for date in created["dates"]]
+    async with running_platform() as platform:
+        _, events = await courses.create_course_series(
+            platform, **TERMS | {"categories": EVENT["categories"]}
+        )
+        created = (await book(platform, booking(events, payment="transfer"))).json()
+        first, *kept = [await shown(platform, date["link"]) for date in created["dates"]]
         body = {"contact": person("Bo")["contact"]}
-        assert (await house.organizer.post(f"/v1/registrations/{first['id']}/transfer", json=body)).is_success
-        before = await told(house)
-        await Office(house, events[0]).import_transfer(first, IBAN, 25 * len(kept))
-        assert (await shown(house, created["dates"][-1]["link"]))["payment"]["paid_minor"] == 2500
-        assert [kind for event, kind in (await told(house))[len(before) :] if event == events[0]] == []
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{first['id']}/transfer", json=body)
+        ).is_success
+        before = await notice_kinds(platform)
+        await RefundFileClient(platform, events[0]).import_transfer(first, IBAN, 25 * len(kept))
+        assert (await shown(platform, created["dates"][-1]["link"]))["payment"]["paid_minor"] == 2500
+        assert [
+            kind for event, kind in (await notice_kinds(platform))[len(before) :] if event == events[0]
+        ] == []

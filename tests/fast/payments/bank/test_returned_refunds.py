@@ -5,34 +5,34 @@ It must not count as a payment, and its account is not reused.
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house
-from tests.support.payments.questions import Treasurer
-from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.site.passing_on import a_scene
+from tests.support.console.browsing import running_console
+from tests.support.payments.questions import StatementImporter
+from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import running_platform
+from tests.support.site.passing_on import transfer_harness
 
 
 async def send_file(office):
     path = f"{office.path}/refund-files/{(await office.make())['id']}"
-    assert (await office.house.organizer.post(f"{path}/sent")).is_success
+    assert (await office.platform.organizer.post(f"{path}/sent")).is_success
     return path
 
 
-async def refunded(house):
-    office = Office(house, await house.open_event(**TERMS))
+async def send_refund(platform):
+    office = RefundFileClient(platform, await platform.open_event(**TERMS))
     ada = await office.paid("Ada", IBAN)
     await office.refund(ada)
     return office, ada, await send_file(office)
 
 
-async def mark_returned(house, file):
-    assert (await house.organizer.post(f"{file}/returned", json={"transfer": 1})).is_success
+async def mark_returned(platform, file):
+    assert (await platform.organizer.post(f"{file}/returned", json={"transfer": 1})).is_success
 
 
-async def enter(house, registration, iban):
+async def enter_account(platform, registration, iban):
     path = f"/v1/registrations/{registration['id']}/refund-account"
-    assert (await house.organizer.put(path, json={"account_holder": "Ada", "iban": iban})).is_success
+    assert (await platform.organizer.put(path, json={"account_holder": "Ada", "iban": iban})).is_success
 
 
 def credit(registration=None, iban=IBAN, day="2031-02-03"):
@@ -43,31 +43,31 @@ def credit(registration=None, iban=IBAN, day="2031-02-03"):
 @pytest.mark.parametrize(("marked", "has_reference"), [("before", True), ("after", False), ("never", True)])
 async def test_a_returned_refund_is_owed_once(marked, has_reference):
     """The organizer may also mark the refund as returned, before or after the import."""
-    async with a_console() as (house, _, browser):
-        office, ada, file = await refunded(house)
-        treasurer, member = Treasurer(house), await browser()
+    async with running_console() as (platform, _, browser):
+        office, ada, file = await send_refund(platform)
+        treasurer, member = StatementImporter(platform), await browser()
         row = credit(ada, "") if has_reference else credit()
         if marked == "before":
-            await mark_returned(house, file)
+            await mark_returned(platform, file)
         assert [await treasurer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
         (question,) = await treasurer.questions()
         text = await member.open("/console/finances")
         assert ("a refund that the bank returned" in text, ">Assign<" in text) == (True, False)
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
-            await mark_returned(house, file)
+            await mark_returned(platform, file)
         assert await office.owed() == [("Ada", 2500, None, None)]
-        assert (await house.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
+        assert (await platform.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
         assert (await treasurer.results(row), await treasurer.questions()) == (["known"], [])
 
 
 async def test_each_credit_returns_its_own_refund():
     """The first credit arrives after the refund was sent again."""
-    async with a_house() as house:
-        office, ada, file = await refunded(house)
-        treasurer = Treasurer(house, office.event)
-        await mark_returned(house, file)
-        await enter(house, ada, OTHER)
+    async with running_platform() as platform:
+        office, ada, file = await send_refund(platform)
+        treasurer = StatementImporter(platform, office.event)
+        await mark_returned(platform, file)
+        await enter_account(platform, ada, OTHER)
         await send_file(office)
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
             assert await treasurer.results(credit(ada, "", day)) == ["returned_refund"]
@@ -77,10 +77,10 @@ async def test_each_credit_returns_its_own_refund():
 
 async def test_other_credits_from_the_account_are_payments():
     """One credit predates the refund, one has another reference, and the organizer assigns the third."""
-    async with a_house() as house:
-        office, ada, _ = await refunded(house)
-        bo, cy = [await paid_by_transfer(house, office.event, name) for name in ("Bo", "Cy")]
-        treasurer = Treasurer(house)
+    async with running_platform() as platform:
+        office, ada, _ = await send_refund(platform)
+        bo, cy = [await order_by_transfer(platform, office.event, name) for name in ("Bo", "Cy")]
+        treasurer = StatementImporter(platform)
         results = await treasurer.results(credit(ada, day="2020-01-01"), credit(bo), credit())
         assert results == ["too_much", "recorded", "returned_refund"]
         (question,) = [item for item in await treasurer.questions() if item["reason"] == "returned_refund"]
@@ -90,27 +90,30 @@ async def test_other_credits_from_the_account_are_payments():
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
     """The first iteration covers the paying account, and the second an entered account."""
-    async with a_house() as house:
-        office, ada, file = await refunded(house)
+    async with running_platform() as platform:
+        office, ada, file = await send_refund(platform)
         for _ in range(2):
-            await mark_returned(house, file)
+            await mark_returned(platform, file)
             assert (await office.make())["type"].endswith("no_refund_by_file")
-            page = (await house.public.get(f"/r/{house.signer.link(ada['id'], 1)}?lang=en")).text
+            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert ('name="iban"' in page, "DE89 … 3000" in page) == (True, False)
-            await enter(house, ada, IBAN)
-            await mark_returned(house, file)
+            await enter_account(platform, ada, IBAN)
+            await mark_returned(platform, file)
             assert await office.owed() == [("Ada", 2500, IBAN, None)]
             file = await send_file(office)
 
 
 async def test_the_mail_about_a_returned_refund_asks_for_an_account():
-    async with a_scene() as scene:
-        office, (ada, _) = Office(scene.house, scene.event), await scene.register("std", invoice=False)
+    async with transfer_harness() as scene:
+        office, (ada, _) = (
+            RefundFileClient(scene.platform, scene.event),
+            await scene.register("std", invoice=False),
+        )
         await scene.pay(ada, 4000)
         await scene.pay(ada, 500)
-        await enter(scene.house, {"id": ada}, IBAN)
+        await enter_account(scene.platform, {"id": ada}, IBAN)
         file = await send_file(office)
         await scene.mails()
-        await mark_returned(scene.house, file)
+        await mark_returned(scene.platform, file)
         text = (await scene.mails())["ada"]
         assert ("Please enter an account" in text, "do not need to do anything" in text) == (True, False)

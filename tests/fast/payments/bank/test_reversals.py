@@ -5,13 +5,13 @@ The transfer becomes an unmatched payment (a "question" in the API) and can be a
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house, strong_key
-from tests.support.payments.questions import Desk, Treasurer
-from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.console.browsing import running_console
+from tests.support.payments.questions import EventPaymentsClient, StatementImporter
+from tests.support.payments.refund_files import IBAN, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import EVENT, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import a_course
+from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain import limits
 from veltrix.domain.commands import ReversePayment
 from veltrix.web.problems import Problem
@@ -25,34 +25,36 @@ async def assign(treasurer, registration):
     assert (await treasurer.answer(question, parts=parts)).is_success
 
 
-async def wrongly_assigned(house):
-    treasurer = Treasurer(house)
-    ada, bo = [await paid_by_transfer(house, await house.open_event(**TERMS), name) for name in ("Ada", "Bo")]
+async def wrongly_assigned(platform):
+    treasurer = StatementImporter(platform)
+    ada, bo = [
+        await order_by_transfer(platform, await platform.open_event(**TERMS), name) for name in ("Ada", "Bo")
+    ]
     assert await treasurer.results(ROW) == ["no_reference"]
     await assign(treasurer, ada)
     return treasurer, ada, bo
 
 
-async def reverse(house, registration, key="", path="payments", **body):
-    return await house.organizer.post(
+async def reverse(platform, registration, key="", path="payments", **body):
+    return await platform.organizer.post(
         f"/v1/registrations/{registration['id']}/{path}",
         json={"amount_minor": -2500, "mistaken": True} | body,
         headers={"idempotency-key": key or strong_key()},
     )
 
 
-async def payments_of(house, registration):
-    view = (await house.organizer.get(f"/v1/registrations/{registration['id']}")).json()
+async def payments_of(platform, registration):
+    view = (await platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()
     return view["registration"]["payment"]["money"]
 
 
 async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
-    async with a_house() as house:
-        treasurer, ada, bo = await wrongly_assigned(house)
+    async with running_platform() as platform:
+        treasurer, ada, bo = await wrongly_assigned(platform)
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
             key = strong_key()
-            assert [(await reverse(house, wrong, key)).status_code for _ in range(2)] == [200, 200]
-            assert (await Desk(house, "").balance(wrong))[1:] == (0, 2500)
+            assert [(await reverse(platform, wrong, key)).status_code for _ in range(2)] == [200, 200]
+            assert (await EventPaymentsClient(platform, "").balance(wrong))[1:] == (0, 2500)
             (question,) = await treasurer.questions()
             fields = [
                 question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")
@@ -60,34 +62,34 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
             assert fields == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
             assert await treasurer.results(ROW) == ["reversed"]
             await assign(treasurer, right)
-            assert (await reverse(house, wrong, key)).status_code == 200
+            assert (await reverse(platform, wrong, key)).status_code == 200
             assert (await treasurer.results(ROW), await treasurer.questions()) == (["known"], [])
             assert await treasurer.paid(wrong, right) == [0, 2500]
-        office = Office(house, bo["event"])
+        office = RefundFileClient(platform, bo["event"])
         await office.refund(bo)
         assert await office.owed() == [("Bo", 2500, IBAN, None)]
 
 
 async def test_an_older_payment_is_reversed_by_its_id():
-    async with a_house() as house:
-        treasurer, ada, _ = await wrongly_assigned(house)
-        await Office(house, ada["event"]).pay(ada, 1000)
-        transfer, by_hand = await payments_of(house, ada)
+    async with running_platform() as platform:
+        treasurer, ada, _ = await wrongly_assigned(platform)
+        await RefundFileClient(platform, ada["event"]).pay(ada, 1000)
+        transfer, by_hand = await payments_of(platform, ada)
         for refused in ({"payment": by_hand["id"]}, {"payment": "pay_unknown"}, {}):
-            assert (await reverse(house, ada, **refused)).json()["type"].endswith("payment_refused")
+            assert (await reverse(platform, ada, **refused)).json()["type"].endswith("payment_refused")
         assert await treasurer.questions() == []
-        assert (await reverse(house, ada, payment=transfer["id"])).is_success
-        assert [payment["id"] for payment in await payments_of(house, ada)] == [by_hand["id"]]
-        assert (await reverse(house, ada, amount_minor=-1000)).is_success
+        assert (await reverse(platform, ada, payment=transfer["id"])).is_success
+        assert [payment["id"] for payment in await payments_of(platform, ada)] == [by_hand["id"]]
+        assert (await reverse(platform, ada, amount_minor=-1000)).is_success
         assert [question["amount_minor"] for question in await treasurer.questions()] == [2500]
 
 
 @pytest.mark.parametrize("appended", [False, True])
 async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, appended):
     """The money is either still recorded or unmatched, never both."""
-    async with a_house() as house:
-        treasurer, ada, _ = await wrongly_assigned(house)
-        submitter = house.service.base.submitter
+    async with running_platform() as platform:
+        treasurer, ada, _ = await wrongly_assigned(platform)
+        submitter = platform.service.base.submitter
         submit = submitter.submit
 
         async def interrupted(request, identity, envelope, *arguments):
@@ -97,26 +99,26 @@ async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, append
             raise Problem("unavailable")
 
         monkeypatch.setattr(type(submitter), "submit", staticmethod(interrupted))
-        assert (await reverse(house, ada)).status_code == 503
+        assert (await reverse(platform, ada)).status_code == 503
         expected = ([0], 1) if appended else ([2500], 0)
         assert (await treasurer.paid(ada), len(await treasurer.questions())) == expected
 
 
 async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
     """Release 0.7.0 could not read the resulting unmatched payment."""
-    async with a_house(rules_version=10) as house:
-        treasurer, ada, _ = await wrongly_assigned(house)
+    async with running_platform(rules_version=10) as platform:
+        treasurer, ada, _ = await wrongly_assigned(platform)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-        assert (await reverse(house, ada)).json()["type"].endswith("upgrade_in_progress")
+        assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
         assert (await treasurer.paid(ada), await treasurer.questions()) == ([2500], [])
 
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
-    async with a_console() as (house, _, browser):
-        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
-        first, second = ({"id": house.signer.read_link(date["link"]).registration} for date in dates)
-        treasurer, member = Treasurer(house), await browser()
+    async with running_console() as (platform, _, browser):
+        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
+        first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
+        treasurer, member = StatementImporter(platform), await browser()
         await treasurer.results(ROW.replace("25.00", "50.00"))
         await assign(treasurer, first)
         assert await treasurer.paid(first, second) == [2500, 2500]
@@ -124,7 +126,7 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
             f"/console/events/{events[1]}/people/{second['id']}"
         )
         await member.send({"action": "take_back", "amount": "25.00"})
-        assert member.asked.startswith("Undo the payment of €50 ")
+        assert member.confirmation.startswith("Undo the payment of €50 ")
         assert await treasurer.paid(first, second) == [0, 0]
         assert [question["amount_minor"] for question in await treasurer.questions()] == [5000]
         assert "Kim Miller" in await member.open("/console/finances")
@@ -132,10 +134,10 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
 
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_reversed):
-    async with a_house() as house:
-        treasurer = Treasurer(house)
+    async with running_platform() as platform:
+        treasurer = StatementImporter(platform)
         if was_reversed:
-            await reverse(house, (await wrongly_assigned(house))[1])
+            await reverse(platform, (await wrongly_assigned(platform))[1])
         await treasurer.results(ROW)
         (question,) = await treasurer.questions()
         await treasurer.answer(question, "dismiss")
@@ -144,9 +146,9 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
     """For a transfer imported by release 0.7.0, the only other known details are amount and day."""
-    async with a_console() as (house, _, browser):
-        treasurer, ada, _ = await wrongly_assigned(house)
-        await reverse(house, ada)
+    async with running_console() as (platform, _, browser):
+        treasurer, ada, _ = await wrongly_assigned(platform)
+        await reverse(platform, ada)
         (question,) = await treasurer.questions()
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
         page = await (await browser()).open("/console/finances")
@@ -156,11 +158,11 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
 
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed):
-    async with a_console() as (house, _, browser):
-        treasurer, member = Treasurer(house), await browser()
+    async with running_console() as (platform, _, browser):
+        treasurer, member = StatementImporter(platform), await browser()
         if was_reversed:
-            await reverse(house, (await wrongly_assigned(house))[1])
-        office = Office(house, await house.open_event(**TERMS))
+            await reverse(platform, (await wrongly_assigned(platform))[1])
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         await treasurer.results(ROW)
         (question,) = await treasurer.questions()
         await treasurer.answer(question, "dismiss")
@@ -168,7 +170,7 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
         assert "Kim Miller" in await member.open("/console/finances?dismissed=true")
         await member.send({"action": "reopen", "payment": question["id"]})
         assert await treasurer.results(ROW) == [question["reason"]]
-        cy = await paid_by_transfer(house, office.event, "Cy")
+        cy = await order_by_transfer(platform, office.event, "Cy")
         await assign(treasurer, cy)
         assert (await treasurer.answer(question, "reopen")).status_code == 404
         assert await treasurer.results(ROW) == ["known"]
@@ -177,23 +179,23 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
 
 
 async def test_reopened_transfer_recorded_for_another_event_is_flagged():
-    async with a_house() as house:
-        first, second = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
+    async with running_platform() as platform:
+        first, second = [StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)]
         await first.results(ROW)
         (question,) = await first.questions()
         await first.answer(question, "dismiss")
         await second.results(ROW)
-        await assign(second, await paid_by_transfer(house, second.event, "Cy"))
+        await assign(second, await order_by_transfer(platform, second.event, "Cy"))
         assert (await second.answer(question, "reopen")).status_code == 404
         assert (await first.answer(question, "reopen")).json()["reason"] == "recorded_before"
 
 
 async def test_reversal_is_refused_if_a_refund_file_is_open_or_sent():
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
         file = await office.make()
         for _ in range(2):
-            assert (await reverse(house, ada)).json()["type"].endswith("refund_in_progress")
-            await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+            assert (await reverse(platform, ada)).json()["type"].endswith("refund_in_progress")
+            await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")

@@ -11,12 +11,12 @@ from collections import Counter
 
 import pytest
 
-from tests.support.house import a_house, person
-from tests.support.payments.questions import CSV, Treasurer, statement
-from tests.support.payments.refund_files import Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.series.course_transfers import a_school, booked, reference_on
-from tests.support.series.date_changes import a_course
+from tests.support.payments.questions import CSV, StatementImporter, statement
+from tests.support.payments.refund_files import RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import person, running_platform
+from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
+from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.priced_dates import PRICED, balances
 from veltrix.domain import limits
 from veltrix.domain.statement import statement_of
@@ -28,29 +28,29 @@ BOB = "Bob Sample,DE02120300000000202051"
 
 
 @pytest.fixture
-async def house():
+async def platform():
     """A platform whose events are in several partitions."""
-    async with a_house(partitions=3) as started:
+    async with running_platform(partitions=3) as started:
         yield started
 
 
-async def an_order(house, name="Ada", seats=2):
+async def create_order(platform, name="Ada", seats=2):
     """Return an unpaid registration for a new event, at 25 euros a ticket, and its payment reference."""
-    event = await house.open_event(**TERMS, slug=f"event-{name.lower()}")
-    registration = await paid_by_transfer(house, event, name, seats)
+    event = await platform.open_event(**TERMS, slug=f"event-{name.lower()}")
+    registration = await order_by_transfer(platform, event, name, seats)
     return registration, registration["payment"]["reference"]
 
 
-async def rebooked(house, registration, event):
+async def rebook(platform, registration, event):
     """Rebook to another occurrence and return the new registration."""
     path = f"/v1/registrations/{registration['id']}/other-dates"
-    new = (await house.organizer.post(path, json={"event": event})).json()["registration"]
-    return (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]
+    new = (await platform.organizer.post(path, json={"event": event})).json()["registration"]
+    return (await platform.organizer.get(f"/v1/registrations/{new}")).json()["registration"]
 
 
-async def test_import_covers_all_events_reports_every_row_and_is_idempotent(house):
+async def test_import_covers_all_events_reports_every_row_and_is_idempotent(platform):
     (ada, ada_reference), (bob, bob_reference), (cleo, _) = [
-        await an_order(house, name) for name in ("Ada", "Bob", "Cleo")
+        await create_order(platform, name) for name in ("Ada", "Bob", "Cleo")
     ]
     file = statement(
         f"2026-04-20,50.00,{ADA},{ada_reference}",
@@ -60,7 +60,7 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(hous
         "2026-04-20,-900.00,Landlord,,rent",
         f"2026-04-20,about 25,{ADA},{ada_reference}",
     )
-    treasurer = Treasurer(house)
+    treasurer = StatementImporter(platform)
     dry_run = await treasurer.send(file, "?dry_run=true")
     assert (await treasurer.paid(ada, bob), await treasurer.questions()) == ([0, 0], [])
     report = await treasurer.send(file)
@@ -75,7 +75,7 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(hous
     assert (counts, report["summary"]) == ([2, 2, 1, 1], dry_run["summary"])
     again = await treasurer.send(file)
     assert [row["result"] for row in again["payments"]] == ["known", "known", "unmatched", "unmatched"]
-    event_report = await Treasurer(house, bob["event"]).send(file)
+    event_report = await StatementImporter(platform, bob["event"]).send(file)
     assert [row["result"] for row in event_report["payments"]][:2] == ["other_event", "known"]
 
     questions = {question["payer"]: question for question in await treasurer.questions()}
@@ -85,22 +85,22 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(hous
     assert await treasurer.paid(ada, bob, cleo) == [5000] * 3
     assert await treasurer.questions() == [], "the per-event questions must be closed too"
     for event in ("", cleo["event"]):
-        payments = (await Treasurer(house, event).send(file))["payments"]
+        payments = (await StatementImporter(platform, event).send(file))["payments"]
         assert [row["result"] for row in payments][2:] == ["known", "dismissed"]
 
 
-async def test_equal_transfers_from_two_payers_are_both_recorded(house):
-    ada, reference = await an_order(house)
-    treasurer = Treasurer(house, ada["event"])
+async def test_equal_transfers_from_two_payers_are_both_recorded(platform):
+    ada, reference = await create_order(platform)
+    treasurer = StatementImporter(platform, ada["event"])
     rows = [f"2026-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
     assert [await treasurer.results(row) for row in rows] == [["recorded"], ["recorded"]]
     assert await treasurer.results(*reversed(rows)) == ["known", "known"]
     assert await treasurer.paid(ada) == [5000]
 
 
-async def test_equal_rows_of_one_file_are_separate_transfers(house):
-    ada, reference = await an_order(house)
-    treasurer, row = Treasurer(house), f"2026-04-20,25.00,{ADA},{reference}"
+async def test_equal_rows_of_one_file_are_separate_transfers(platform):
+    ada, reference = await create_order(platform)
+    treasurer, row = StatementImporter(platform), f"2026-04-20,25.00,{ADA},{reference}"
     assert await treasurer.results(row) == ["recorded"]
     assert await treasurer.results(row, row) == ["known", "recorded"]
     assert await treasurer.results(row, row) == ["known", "known"]
@@ -117,10 +117,10 @@ async def test_equal_rows_of_one_file_are_separate_transfers(house):
         (f"2026-04-05,25.00,{ADA},text was cut off", "dismiss", 2500),
     ],
 )
-async def test_possible_duplicate_becomes_one_question(house, similar, action, paid_minor):
+async def test_possible_duplicate_becomes_one_question(platform, similar, action, paid_minor):
     """The cases are swapped day and month, another text, another format, no day, and no reference."""
-    ada, reference = await an_order(house)
-    treasurer = Treasurer(house)
+    ada, reference = await create_order(platform)
+    treasurer = StatementImporter(platform)
     first, second = f"2026-04-05,25.00,{ADA},{reference}", similar.format(reference)
     assert await treasurer.results(first) == ["recorded"]
     for _ in range(2):
@@ -131,64 +131,67 @@ async def test_possible_duplicate_becomes_one_question(house, similar, action, p
     assert await treasurer.paid(ada) == [paid_minor]
 
 
-async def test_an_instalment_of_another_day_is_recorded(house):
-    _, reference = await an_order(house)
+async def test_an_instalment_of_another_day_is_recorded(platform):
+    _, reference = await create_order(platform)
     for day in ("2026-04-05", "2026-05-05"):
-        assert await Treasurer(house).results(f"{day},25.00,{ADA},{reference}") == ["recorded"]
+        assert await StatementImporter(platform).results(f"{day},25.00,{ADA},{reference}") == ["recorded"]
 
 
-async def test_the_files_of_an_archive_may_overlap(house):
+async def test_the_files_of_an_archive_may_overlap(platform):
     """An identical row counts once, and a similar row becomes a question."""
-    ada, reference = await an_order(house)
+    ada, reference = await create_order(platform)
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as files:
         for number, payer in enumerate((ADA, ADA, "A. Example,")):
             files.writestr(f"{number}.csv", statement(f"2026-04-20,25.00,{payer},{reference}"))
-    report = await Treasurer(house).send(archive.getvalue())
+    report = await StatementImporter(platform).send(archive.getvalue())
     assert [row["result"] for row in report["payments"]] == ["recorded", "question"]
     assert [row["reason"] for row in report["ignored"]] == ["repeated"]
-    assert await Treasurer(house).paid(ada) == [2500]
+    assert await StatementImporter(platform).paid(ada) == [2500]
 
 
-async def test_a_waiting_payment_is_not_recorded_by_a_later_file(house):
+async def test_a_waiting_payment_is_not_recorded_by_a_later_file(platform):
     """Otherwise, answering the question would record the payment a second time."""
-    ada, reference = await an_order(house)
-    treasurer, path = Treasurer(house), f"/v1/registrations/{ada['id']}/payments"
-    await house.organizer.post(path, json={"amount_minor": 2500})
+    ada, reference = await create_order(platform)
+    treasurer, path = StatementImporter(platform), f"/v1/registrations/{ada['id']}/payments"
+    await platform.organizer.post(path, json={"amount_minor": 2500})
     assert await treasurer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
-    await house.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
+    await platform.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
     assert await treasurer.results(row) == ["recorded_before"]
     assert await treasurer.paid(ada) == [0]
 
 
-async def test_a_refused_payment_is_never_called_known(house):
+async def test_a_refused_payment_is_never_called_known(platform):
     """The payment is refused because the registration has reached `PAYMENTS_MAX`."""
-    ada, reference = await an_order(house)
+    ada, reference = await create_order(platform)
     for number in range(limits.PAYMENTS_MAX):
         body = {"amount_minor": 1, "reference": str(number)}
-        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+        await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
     for _ in range(2):
-        assert await Treasurer(house).results(f"2026-04-20,20.00,{ADA},{reference}") == ["refused"]
+        assert await StatementImporter(platform).results(f"2026-04-20,20.00,{ADA},{reference}") == ["refused"]
 
 
-async def test_an_interrupted_import_is_completed_by_the_same_file(house, monkeypatch):
+async def test_an_interrupted_import_is_completed_by_the_same_file(platform, monkeypatch):
     """The first import stores the rows as seen, but fails before recording them."""
-    ada, reference = await an_order(house)
+    ada, reference = await create_order(platform)
     rows = (f"2026-04-20,25.00,{ADA},{reference}", "2026-04-20,7.00,Dora,,a gift")
 
     async def unavailable(*_):
         raise Unavailable("the log is away")
 
     with monkeypatch.context() as patch:
-        patch.setattr(house.log, "append", unavailable)
-        failed = await house.organizer.post("/v1/bank-statements", content=statement(*rows), headers=CSV)
+        patch.setattr(platform.log, "append", unavailable)
+        failed = await platform.organizer.post("/v1/bank-statements", content=statement(*rows), headers=CSV)
     assert failed.status_code == 503
-    assert await Treasurer(house).results(*rows) == ["recorded", "no_reference"]
-    assert (await Treasurer(house).paid(ada), len(await Treasurer(house).questions())) == ([2500], 1)
+    assert await StatementImporter(platform).results(*rows) == ["recorded", "no_reference"]
+    assert (
+        await StatementImporter(platform).paid(ada),
+        len(await StatementImporter(platform).questions()),
+    ) == ([2500], 1)
 
 
-async def test_reimport_stores_the_account_that_an_interrupted_import_missed(house, monkeypatch):
-    ada, reference = await an_order(house)
+async def test_reimport_stores_the_account_that_an_interrupted_import_missed(platform, monkeypatch):
+    ada, reference = await create_order(platform)
     row = f"2026-04-20,50.00,{ADA},{reference}"
 
     async def unavailable(*_):
@@ -196,10 +199,10 @@ async def test_reimport_stores_the_account_that_an_interrupted_import_missed(hou
 
     with monkeypatch.context() as patch:
         patch.setattr(RefundAccountStore, "save_paying", unavailable)
-        failed = await house.organizer.post("/v1/bank-statements", content=statement(row), headers=CSV)
+        failed = await platform.organizer.post("/v1/bank-statements", content=statement(row), headers=CSV)
     assert failed.status_code == 503
-    assert await Treasurer(house).results(row) == ["known"]
-    office = Office(house, ada["event"])
+    assert await StatementImporter(platform).results(row) == ["known"]
+    office = RefundFileClient(platform, ada["event"])
     await office.refund(ada)
     assert await office.transfers(await office.make()) == [(ADA.split(",")[1], "50.00")]
 
@@ -212,44 +215,49 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
     async def skip(*_):
         pass
 
-    async with a_house(rules_version=rules_version) as house:
-        ada, reference = await an_order(house)
+    async with running_platform(rules_version=rules_version) as platform:
+        ada, reference = await create_order(platform)
         row = f"2026-04-20,50.00,{ADA},{reference}"
         with monkeypatch.context() as patch:
             if not was_stored:
                 patch.setattr(RefundAccountStore, "save_paying", skip)
-            assert await Treasurer(house).results(row) == ["recorded"]
+            assert await StatementImporter(platform).results(row) == ["recorded"]
         body = {"contact": person("Bo")["contact"]}
-        assert (await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)).is_success
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        ).is_success
         erasures = f"/v1/events/{ada['event']}/erasures"
-        assert (await house.organizer.post(erasures, json={"email": "ada@example.org"})).is_success
-        assert await Treasurer(house).results(row) == ["known"]
-        stored = await house.ledger.registration(ada["id"])
-        (payment,) = statement_of((await house.ledger.event(stored.event)).event, stored).arrivals
-        assert await house.service.base.stores.refund_accounts.transfers("acme", [payment.reference]) == {}
+        assert (await platform.organizer.post(erasures, json={"email": "ada@example.org"})).is_success
+        assert await StatementImporter(platform).results(row) == ["known"]
+        stored = await platform.ledger.registration(ada["id"])
+        (payment,) = statement_of((await platform.ledger.event(stored.event)).event, stored).arrivals
+        assert await platform.service.base.stores.refund_accounts.transfers("acme", [payment.reference]) == {}
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
-async def test_old_reference_matches_after_two_rebookings(house, sent_to):
-    _, events = await a_course(house, **PRICED)
-    first = await paid_by_transfer(house, events[0], "Ada", 2)
+async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
+    _, events = await create_rebookable_series(platform, **PRICED)
+    first = await order_by_transfer(platform, events[0], "Ada", 2)
     rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
-    treasurer = Treasurer(house, "" if sent_to is None else events[sent_to])
-    assert await Treasurer(house).results(rows[0]) == ["recorded"]
-    second = await rebooked(house, first, events[1])
-    third = await rebooked(house, second, events[2])
+    treasurer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
+    assert await StatementImporter(platform).results(rows[0]) == ["recorded"]
+    second = await rebook(platform, first, events[1])
+    third = await rebook(platform, second, events[2])
     assert await treasurer.results(*rows) == ["known", "recorded"]
-    assert await Treasurer(house).results(*rows) == ["known", "known"]
+    assert await StatementImporter(platform).results(*rows) == ["known", "known"]
     assert await treasurer.paid(first, second, third) == [0, 0, 5000]
 
 
-async def test_a_question_follows_a_rebooking(house):
-    _, events = await a_course(house, **PRICED)
-    first, treasurer = await paid_by_transfer(house, events[0], "Ada"), Treasurer(house, events[0])
+async def test_a_question_follows_a_rebooking(platform):
+    _, events = await create_rebookable_series(platform, **PRICED)
+    first, treasurer = (
+        await order_by_transfer(platform, events[0], "Ada"),
+        StatementImporter(platform, events[0]),
+    )
     assert await treasurer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == [
         "too_little"
     ]
-    second = await rebooked(house, first, events[1])
+    second = await rebook(platform, first, events[1])
     (question,) = await treasurer.questions()
     assert [(part["registration"], part["due_minor"]) for part in question["suggestion"]] == [
         (second["id"], 2500)
@@ -259,24 +267,29 @@ async def test_a_question_follows_a_rebooking(house):
 
 
 @pytest.mark.parametrize("first_part_alone", [False, True])
-async def test_one_transfer_for_two_events_is_one_question(house, first_part_alone):
+async def test_one_transfer_for_two_events_is_one_question(platform, first_part_alone):
     """If one event has recorded its part, the question is about the rest."""
-    (ada, ada_reference), (bob, bob_reference) = await an_order(house, "Ada", 1), await an_order(house, "Bob")
+    (ada, ada_reference), (bob, bob_reference) = (
+        await create_order(platform, "Ada", 1),
+        await create_order(platform, "Bob"),
+    )
     row = f"2026-04-20,75.00,{ADA},{ada_reference} {bob_reference}"
-    for treasurer in [Treasurer(house, ada["event"])] * first_part_alone + [Treasurer(house)]:
+    for treasurer in [StatementImporter(platform, ada["event"])] * first_part_alone + [
+        StatementImporter(platform)
+    ]:
         assert await treasurer.results(row) == ["several_references"]
         (question,) = await treasurer.questions()
         assert (await treasurer.answer(question)).is_success
-    assert await Treasurer(house).paid(ada, bob) == [2500, 5000]
+    assert await StatementImporter(platform).paid(ada, bob) == [2500, 5000]
     for event in ("", ada["event"], bob["event"]):
-        assert await Treasurer(house, event).results(row) == ["known"]
+        assert await StatementImporter(platform, event).results(row) == ["known"]
 
 
-async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(house):
-    (ada, _), (bob, _) = await an_order(house, "Ada"), await an_order(house, "Bob")
+async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(platform):
+    (ada, _), (bob, _) = await create_order(platform, "Ada"), await create_order(platform, "Bob")
     one_event, all_events, row = (
-        Treasurer(house, ada["event"]),
-        Treasurer(house),
+        StatementImporter(platform, ada["event"]),
+        StatementImporter(platform),
         "2026-04-20,50.00,Bob,,tickets",
     )
     await one_event.results(row)
@@ -286,12 +299,14 @@ async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(house)
     assert await all_events.paid(ada, bob) == [0, 5000]
 
 
-async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(house):
+async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(platform):
     """If a file has no currency column, each row takes the currency of its reference's event."""
     categories = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
-    swiss = await paid_by_transfer(house, await house.open_event(**TERMS, categories=categories), "Urs")
-    ada, ada_reference = await an_order(house)
-    treasurer = Treasurer(house)
+    swiss = await order_by_transfer(
+        platform, await platform.open_event(**TERMS, categories=categories), "Urs"
+    )
+    ada, ada_reference = await create_order(platform)
+    treasurer = StatementImporter(platform)
     file = (
         f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n"
         f"2026-04-20,10.00,{ada_reference}\n"
@@ -303,7 +318,7 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
     refused = await treasurer.answer(question, parts=[{"registration": swiss["id"], "amount_minor": 700}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
 
-    house.organizer = house.client(await house.new_key("write", organizer="other"))
+    platform.organizer = platform.client(await platform.new_key("write", organizer="other"))
     assert (await treasurer.answer(question, "dismiss")).status_code == 404
     assert await treasurer.results(f"2026-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
     (question,) = await treasurer.questions()
@@ -313,31 +328,37 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
 
 async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
     """The course counts once although each of its occurrences is a separate event."""
-    async with a_school() as house:
-        order_path, ids, _ = await booked(house)
-        treasurer, reference = Treasurer(house), reference_on((await house.public.get(order_path)).text)
+    async with invoicing_platform() as platform:
+        order_path, ids, _ = await book_course_by_transfer(platform)
+        treasurer, reference = (
+            StatementImporter(platform),
+            reference_on((await platform.public.get(order_path)).text),
+        )
         await treasurer.results("2026-04-19,150.00,,,pottery")
         (question,) = await treasurer.questions()
         assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
             (ids[0], 15000)
         ]
         await treasurer.results(*(f"2026-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
-        assert await balances(house, ids) == [2500] * 6
+        assert await balances(platform, ids) == [2500] * 6
 
 
-async def test_questions_beyond_the_limit_are_created_by_a_later_import(house, monkeypatch):
+async def test_questions_beyond_the_limit_are_created_by_a_later_import(platform, monkeypatch):
     monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
-    await an_order(house)
-    treasurer, file = Treasurer(house), statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift")
+    await create_order(platform)
+    treasurer, file = (
+        StatementImporter(platform),
+        statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift"),
+    )
     assert ["question" in row for row in (await treasurer.send(file))["payments"]] == [True, False]
     await treasurer.answer((await treasurer.questions())[0], "dismiss")
     await treasurer.send(file)
     assert [question["payer"] for question in await treasurer.questions()] == ["Emil"]
 
 
-async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
+async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
     """The registrations of an event are listed a few times for the whole file, not for each row."""
-    orders = [await an_order(house, f"Guest{number}") for number in range(6)]
+    orders = [await create_order(platform, f"Guest{number}") for number in range(6)]
     reads = Counter()
 
     def counted(store, name):
@@ -349,26 +370,26 @@ async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
 
         monkeypatch.setattr(store, name, call)
 
-    counted(house.ledger, "registrations")
-    counted(house.ledger, "decision")
-    await house.service.base.journal.catch_up()  # its observers read documents too
-    counted(house.documents, "documents")
+    counted(platform.ledger, "registrations")
+    counted(platform.ledger, "decision")
+    await platform.service.base.journal.catch_up()  # its observers read documents too
+    counted(platform.documents, "documents")
     rows = [
         f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
     ]
-    await Treasurer(house).send(statement(*rows), "?dry_run=true")
+    await StatementImporter(platform).send(statement(*rows), "?dry_run=true")
     assert 0 < reads["registrations"] <= 4 * len(orders)
     assert 0 < reads["decision"] <= 2 * len(rows) + 1
     assert 0 < reads["documents"] <= 5
 
 
-async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(house):
+async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(platform):
     """The uploaded file may contain the person's name."""
-    ada, reference = await an_order(house)
+    ada, reference = await create_order(platform)
     file = f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{reference}\n"
-    upload = await house.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)
+    upload = await platform.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)
     path, columns = upload.headers["location"], {"A": "day", "B": "amount", "D": "text"}
-    report = await house.organizer.post(f"{path}/record", json={"columns": columns})
+    report = await platform.organizer.post(f"{path}/record", json={"columns": columns})
     assert report.json()["summary"]["recorded_minor"] == 2500
-    await house.organizer.post(f"/v1/events/{ada['event']}/erasures", json={"email": "ada@example.org"})
-    assert (await house.organizer.get(path)).status_code == 404
+    await platform.organizer.post(f"/v1/events/{ada['event']}/erasures", json={"email": "ada@example.org"})
+    assert (await platform.organizer.get(path)).status_code == 404

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, local_today
-from tests.support.payments.questions import Treasurer
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.questions import StatementImporter
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import local_today, running_platform
 from veltrix.domain import limits
 from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
@@ -29,30 +29,30 @@ BOB = "Bob Sample,DE02120300000000202051"
 @pytest.fixture
 async def treasurer():
     """Yield a client that imports statements for one event with 25-euro tickets."""
-    async with a_house() as house:
-        yield Treasurer(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        yield StatementImporter(platform, await platform.open_event(**TERMS))
 
 
-async def as_left_by_0_7(house):
+async def downgrade_records_to_0_7(platform):
     """Rewrite the stored records in the format of 0.7.0, which uses the same ids."""
-    for document in await house.documents.documents(Selection("acme", "bank-payment"), 100):
-        await house.documents.remove("acme", document.kind, document.id)
+    for document in await platform.documents.documents(Selection("acme", "bank-payment"), 100):
+        await platform.documents.remove("acme", document.kind, document.id)
     questions = RecordStore(
-        house.documents, house.signer, house.entropy, "payment-question", UnmatchedPayment
+        platform.documents, platform.signer, platform.entropy, "payment-question", UnmatchedPayment
     )
     for record in await questions.page("acme", 100):
         await questions.change(record, msgspec.structs.replace(record.value, payment_key="", events=[]))
-    answers = RecordStore(house.documents, house.signer, house.entropy, "payment-answer", bytes)
+    answers = RecordStore(platform.documents, platform.signer, platform.entropy, "payment-answer", bytes)
     for record in await answers.page("acme", 100):
         await answers.change(record, b"")
-    accounts = house.service.base.stores.refund_accounts
-    for event in await house.ledger.event_ids("acme"):
-        for registration in await house.ledger.registrations(Filter(event), -1, 100):
+    accounts = platform.service.base.stores.refund_accounts
+    for event in await platform.ledger.event_ids("acme"):
+        for registration in await platform.ledger.registrations(Filter(event), -1, 100):
             payments = registration.account.payments if registration.account else ()
             references = [payment.reference for payment in payments]
             for reference, account in (await accounts.paying("acme", references)).items():
                 await accounts.save_for_registration("acme", registration, account, 1, entered=False)
-                await house.documents.remove("acme", "paying-account", reference)
+                await platform.documents.remove("acme", "paying-account", reference)
 
 
 async def test_payment_ids_match_release_0_7(treasurer):
@@ -62,7 +62,7 @@ async def test_payment_ids_match_release_0_7(treasurer):
     params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
-    ids = IdAllocator(treasurer.house.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
+    ids = IdAllocator(treasurer.platform.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
     assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
         ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),
@@ -87,11 +87,11 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
     """A row is recognized if nothing is due, the account matches, and the file has no additional rows like
     it.
     """
-    ada = await paid_by_transfer(treasurer.house, treasurer.event, "Ada", seats)
+    ada = await order_by_transfer(treasurer.platform, treasurer.event, "Ada", seats)
     row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
     await treasurer.results(*map(row.format, before))
-    await as_left_by_0_7(treasurer.house)
-    for sender in (Treasurer(treasurer.house), treasurer):
+    await downgrade_records_to_0_7(treasurer.platform)
+    for sender in (StatementImporter(treasurer.platform), treasurer):
         assert await sender.results(*map(row.format, after)) == results
     assert await treasurer.paid(ada) == [2500 * len(before)]
     assert len(await treasurer.questions()) == results.count("recorded_before")
@@ -99,23 +99,23 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
 
 async def test_transfer_dated_after_the_0_7_import_becomes_a_question(treasurer):
     """Both rows have the same id because day and month are swapped."""
-    house, year = treasurer.house, local_today().year
-    ada = await paid_by_transfer(house, treasurer.event, "Ada")
+    platform, year = treasurer.platform, local_today().year
+    ada = await order_by_transfer(platform, treasurer.event, "Ada")
     row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
     await treasurer.results(row.format("04-05"))
-    await as_left_by_0_7(house)
+    await downgrade_records_to_0_7(platform)
     wall_clock.advance(500 * limits.DAY_MS)
     assert await treasurer.results(row.format("05-04")) == ["recorded_before"]
 
 
 async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
     """Release 0.7.0 created one question per event. They are listed once, and one answer closes all."""
-    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
-    other = Treasurer(house, await house.open_event(**TERMS, slug="spring"))
+    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
+    ada, all_events = await order_by_transfer(platform, treasurer.event, "Ada"), StatementImporter(platform)
+    other = StatementImporter(platform, await platform.open_event(**TERMS, slug="spring"))
     for sender in (treasurer, other):
         await sender.results(row)
-    await as_left_by_0_7(house)
+    await downgrade_records_to_0_7(platform)
     assert await all_events.results(row) == ["no_reference"]
     (question,) = await all_events.questions()
     assert (await all_events.answer(question)).is_success
@@ -132,15 +132,15 @@ async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
 )
 async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, action, for_all_events):
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
-    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
-    await paid_by_transfer(house, treasurer.event, "Ada", 2)
+    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
+    await order_by_transfer(platform, treasurer.event, "Ada", 2)
     await treasurer.results(row)
-    await as_left_by_0_7(house)
+    await downgrade_records_to_0_7(platform)
     await treasurer.answer((await treasurer.questions())[0], action)
     if answered_by_0_7:
-        await as_left_by_0_7(house)
+        await downgrade_records_to_0_7(platform)
     assert await treasurer.results(row) == ["known"]
-    assert await Treasurer(house).results(row) == [for_all_events]
+    assert await StatementImporter(platform).results(row) == [for_all_events]
 
 
 @pytest.mark.parametrize("first", ["list", "import", "answer"])
@@ -150,16 +150,18 @@ async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answer
 
     The next listing, import or answer closes the leftovers.
     """
-    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
-    other, later = [Treasurer(house, await house.open_event(**TERMS, slug=slug)) for slug in ("may", "june")]
+    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
+    ada, all_events = await order_by_transfer(platform, treasurer.event, "Ada"), StatementImporter(platform)
+    other, later = [
+        StatementImporter(platform, await platform.open_event(**TERMS, slug=slug)) for slug in ("may", "june")
+    ]
     for sender in (treasurer, other):
         await sender.results(row)
-    await as_left_by_0_7(house)
+    await downgrade_records_to_0_7(platform)
     (leftover,) = await other.questions()
     await treasurer.answer((await treasurer.questions())[0])
     if answered_by_0_7:
-        await as_left_by_0_7(house)
+        await downgrade_records_to_0_7(platform)
     if first == "list":
         assert await all_events.questions() == []
     elif first == "answer":
@@ -170,17 +172,17 @@ async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answer
 
 @pytest.mark.parametrize("is_reversed", [False, True])
 async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(is_reversed):
-    async with a_house(rules_version=10) as house:
-        treasurer, other = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
-        ada = await paid_by_transfer(house, treasurer.event, "Ada")
+    async with running_platform(rules_version=10) as platform:
+        treasurer, other = [StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)]
+        ada = await order_by_transfer(platform, treasurer.event, "Ada")
         for sender in (treasurer, other):
             await sender.results("2026-04-20,25.00,Ada,,ticket")
-        await as_left_by_0_7(house)
+        await downgrade_records_to_0_7(platform)
         await treasurer.answer((await treasurer.questions())[0], "record" if is_reversed else "dismiss")
         if is_reversed:
             with pytest.MonkeyPatch.context() as patch:
                 patch.setattr("veltrix.payments.operations.is_imported_reference", lambda _: False)
                 body = {"amount_minor": -2500, "mistaken": True}
-                await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
-        await as_left_by_0_7(house)
+                await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+        await downgrade_records_to_0_7(platform)
         assert (await treasurer.paid(ada), len(await other.questions())) == ([0], 1)

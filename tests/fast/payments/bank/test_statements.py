@@ -22,13 +22,13 @@ from veltrix.payments.bank.statements.reader import (
 from veltrix.spreadsheets.reader_protocol import FileOverview
 
 EVENT = "evt_" + "a" * 32
-ADA, BOB = (
+ADA_REFERENCE, BOB_REFERENCE = (
     payment_reference(SimpleNamespace(event=EVENT, seats=[SimpleNamespace(number=number)], former_holders=()))
     for number in (1, 2)
 )
 
 
-def asked(reader, kind, file, options):
+def run_reader(reader, kind, file, options):
     """Run a file reader and decode its output as `kind`."""
     raw = file.encode() if isinstance(file, str) else file
     params = msgspec.json.encode(StatementParseParams(1_000, **({"events": {EVENT: "EUR"}} | options)))
@@ -39,7 +39,7 @@ def asked(reader, kind, file, options):
 
 def payments(file, **options):
     """Return the payments in a file that must parse without faults."""
-    statement = asked(read_bank_file, ParsedStatement, file, options)
+    statement = run_reader(read_bank_file, ParsedStatement, file, options)
     assert statement.faults == []
     return statement.payments
 
@@ -50,12 +50,14 @@ def amounts(file, **options):
 
 def ignored(file):
     """Return the reason for each ignored row."""
-    return [row.reason for row in asked(read_bank_file, ParsedStatement, file, {}).ignored]
+    return [row.reason for row in run_reader(read_bank_file, ParsedStatement, file, {}).ignored]
 
 
 def faults(file, **options):
     """Return the file's fault codes by field."""
-    return {fault.field: fault.code for fault in asked(read_bank_file, ParsedStatement, file, options).faults}
+    return {
+        fault.field: fault.code for fault in run_reader(read_bank_file, ParsedStatement, file, options).faults
+    }
 
 
 SPARKASSE = (
@@ -79,7 +81,7 @@ MT940 = """:20:STARTUMS
 """
 
 
-def camt(text=ADA, side="CRDT", status="BOOK", version="02", booking="X1", name="Zoë Löwe"):
+def camt(text=ADA_REFERENCE, side="CRDT", status="BOOK", version="02", booking="X1", name="Zoë Löwe"):
     """A CAMT file with one entry."""
     new = int(version) > 6
     return CAMT.format(
@@ -89,7 +91,7 @@ def camt(text=ADA, side="CRDT", status="BOOK", version="02", booking="X1", name=
     )  # fmt: skip
 
 
-def mt940(text=ADA, side="C", booking="X1"):
+def mt940(text=ADA_REFERENCE, side="C", booking="X1"):
     """An MT940 file with one payment."""
     return MT940.format(text=text, side=side, id=booking)
 
@@ -106,7 +108,7 @@ def archive(*files):
 
 def test_a_payment_is_read_in_every_format():
     """The key must survive an added column and re-saving by a spreadsheet program."""
-    booked = SPARKASSE.format(ADA, "Umsatz gebucht")
+    booked = SPARKASSE.format(ADA_REFERENCE, "Umsatz gebucht")
     files = [
         booked,
         booked.replace("Umsatz gebucht", "checked by Eve"),
@@ -115,9 +117,14 @@ def test_a_payment_is_read_in_every_format():
         booked.replace(";", ",").replace("1.025,00", "1025").encode("utf-16"),
         booked.replace("Zoë Löwe", "ZOE LOEWE"),
         booked.replace("04.05.26", "5/4/2026").replace("1.025,00", "1,025.00"),
-        xlsx([["Date", "Purpose", "Amount"], [date(2026, 5, 4), f"thanks {ADA.replace('-', ' ')}", 1025]]),
+        xlsx(
+            [
+                ["Date", "Purpose", "Amount"],
+                [date(2026, 5, 4), f"thanks {ADA_REFERENCE.replace('-', ' ')}", 1025],
+            ]
+        ),
         *(camt(version=version) for version in ("02", "04", "08", "13")),
-        archive(camt(), camt(text=BOB)),
+        archive(camt(), camt(text=BOB_REFERENCE)),
         mt940(),
         mt940().replace("\n", "\r\n"),
         mt940().replace("\n", "\r"),
@@ -142,7 +149,7 @@ def test_every_payment_field_affects_the_key():
     files = [
         camt(),
         *(camt().replace(*change) for change in changes),
-        camt(f"{ADA} rest"),
+        camt(f"{ADA_REFERENCE} rest"),
         camt(booking="X2"),
     ]
     assert len({payments(file)[0].key for file in files}) == len(files)
@@ -150,7 +157,9 @@ def test_every_payment_field_affects_the_key():
 
 def test_an_unrecognized_column_is_in_the_key_if_no_other_names_the_payer():
     """The unrecognized column may contain the payer's name."""
-    files = [f"Date,Amount,Purpose,Von wem\n2026-05-04,25.00,{ADA},{name}\n" for name in ("Ada", "Bob")]
+    files = [
+        f"Date,Amount,Purpose,Von wem\n2026-05-04,25.00,{ADA_REFERENCE},{name}\n" for name in ("Ada", "Bob")
+    ]
     assert len({payments(file)[0].key for file in files}) == 2
 
 
@@ -165,13 +174,13 @@ def test_references_to_all_events_are_found():
         SimpleNamespace(event=twin, seats=[SimpleNamespace(number=7)], former_holders=())
     )
     events = dict.fromkeys([EVENT, twin, *by_key.values()], "EUR")
-    (row,) = payments(camt(f"{ADA} {reference} {BOB}"), events=events)
+    (row,) = payments(camt(f"{ADA_REFERENCE} {reference} {BOB_REFERENCE}"), events=events)
     assert row.references == {EVENT: [1, 2], first: [7], twin: [7]}
     assert first != twin
 
 
 def test_identical_rows_get_distinct_stable_keys():
-    heading, row, _ = SPARKASSE.format(ADA, "").split("\n")
+    heading, row, _ = SPARKASSE.format(ADA_REFERENCE, "").split("\n")
     one_row, two_rows, three_rows = (payments("\n".join([heading, *[row] * count])) for count in (1, 2, 3))
     assert [row.key for row in three_rows][:2] == [row.key for row in two_rows]
     assert [row.key for row in two_rows][:1] == [row.key for row in one_row]
@@ -293,7 +302,7 @@ def test_ambiguous_decimal_separator_must_be_specified():
 def test_unrecognized_columns_can_be_mapped_manually():
     file = "A1,B1,C1,D1\n2026-05-04,25.00,99.00,Ada\n"
     assert faults(file) == {"/amount": "no_amounts"}
-    overview = asked(read_bank_file_columns, FileOverview, file, {})
+    overview = run_reader(read_bank_file_columns, FileOverview, file, {})
     assert [(column.column, column.samples[:1]) for column in overview.columns][1:3] == [
         ("B", ["B1"]),
         ("C", ["C1"]),
@@ -355,7 +364,7 @@ def test_batch_entry_yields_one_payment_per_transfer():
     part = "<TxDtls><Amt Ccy='EUR'>{}</Amt><RmtInf><Ustrd>{}</Ustrd></RmtInf></TxDtls>"
     head, _, rest = camt().partition("<TxDtls>")
     tail = rest.partition("</TxDtls>")[2]
-    rows = payments(head + part.format("25.00", ADA) + part.format("1000.00", BOB) + tail)
+    rows = payments(head + part.format("25.00", ADA_REFERENCE) + part.format("1000.00", BOB_REFERENCE) + tail)
     assert [(row.amount_minor, row.references[EVENT]) for row in rows] == [(2500, [1]), (100000, [2])]
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, notices_of, person
-from tests.support.invoices.business import SELLER, a_business
-from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
-from tests.support.restores import restored
+from tests.support.console.browsing import running_console
+from tests.support.invoices.business import SELLER, invoicing_platform
+from tests.support.payments.refund_files import IBAN, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import notices_of, person, running_platform
+from tests.support.restores import simulate_restore
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import buyer_notices
 
@@ -21,12 +21,12 @@ async def confirm(office, sent, *registrations):
         {"registrations": [registration["id"] for registration in registrations]} if registrations else {}
     )
     path = f"{office.path}/transfer-refunds/confirm"
-    response = await office.house.organizer.post(path, json={"sent": sent} | chosen)
+    response = await office.platform.organizer.post(path, json={"sent": sent} | chosen)
     assert response.status_code == 204, response.text
 
 
 async def unconfirmed(office):
-    return (await office.house.organizer.get(f"{office.path}/restore-tasks")).json()["unconfirmed_refunds"]
+    return (await office.platform.organizer.get(f"{office.path}/restore-tasks")).json()["unconfirmed_refunds"]
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
@@ -35,13 +35,13 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
 
     Payments after the restore need no confirmation.
     """
-    async with a_house(rules_version=rules_version) as house:
-        await house.adopted()
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform(rules_version=rules_version) as platform:
+        await platform.adopted()
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
         await office.refund(ada, bo)
         assert await unconfirmed(office) == 0
-        await restored(house, rules_version)
+        await simulate_restore(platform, rules_version)
         assert await unconfirmed(office) == 2
         cy = await office.paid("Cy", IBAN)
         await office.refund(cy)
@@ -53,62 +53,62 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
         await confirm(office, True)
         assert (await office.due(bo), await unconfirmed(office)) == (-2500, 0)
         assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
-        assert (await notices_of(house))[NoticeKind.REFUNDED] == 0
+        assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_an_open_file_is_not_downloaded_again(rules_version):
     """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
-    async with a_house(rules_version=rules_version) as house:
-        await house.adopted()
-        office, paths = Office(house, await house.open_event(**TERMS)), []
+    async with running_platform(rules_version=rules_version) as platform:
+        await platform.adopted()
+        office, paths = RefundFileClient(platform, await platform.open_event(**TERMS)), []
         for name in ("Ada", "Bo"):
             await office.refund(await office.paid(name, IBAN))
             paths.append(f"{office.path}/refund-files/{(await office.make())['id']}")
-        await restored(house, rules_version)
+        await simulate_restore(platform, rules_version)
         assert await unconfirmed(office) == 2
-        assert (await house.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
-        assert (await house.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
-        assert (await house.organizer.delete(paths[1])).is_success
+        assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
+        assert (await platform.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
+        assert (await platform.organizer.delete(paths[1])).is_success
         assert [(refund["name"], refund["unconfirmed"]) for refund in await office.refunds()] == [
             ("Bo", True)
         ]
-        assert (await notices_of(house))[NoticeKind.REFUNDED] == 0
+        assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
 
 async def test_another_restore_asks_again():
     """The refund may have been sent after the answer."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         await office.refund(await office.paid("Ada", IBAN))
-        await restored(house)
+        await simulate_restore(platform)
         await confirm(office, False)
-        await restored(house)
+        await simulate_restore(platform)
         assert await unconfirmed(office) == 1
 
 
 async def test_a_previous_holder_gets_no_second_mail():
     """Mails to previous holders are derived from journal entries, not from the kind of fact."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**TERMS))
+    async with running_platform() as platform:
+        office = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         path = f"/v1/registrations/{ada['id']}/transfer"
-        assert (await house.organizer.post(path, json={"contact": person("Bo")["contact"]})).is_success
+        assert (await platform.organizer.post(path, json={"contact": person("Bo")["contact"]})).is_success
         await office.refund(ada)
-        await restored(house)
+        await simulate_restore(platform)
         await confirm(office, True)
-        last = (await house.ledger.facts(0, 0, 1_000))[-1].fact
+        last = (await platform.ledger.facts(0, 0, 1_000))[-1].fact
         assert (len(last.entries), buyer_notices(last), await office.refunds()) == (1, [], [])
 
 
 async def test_a_short_hold_is_extended_without_a_mail():
     """The buyer may have paid, and must not be asked again."""
-    async with a_house() as house:
-        ada = await paid_by_transfer(house, await house.open_event(**SOON), "Ada")
-        await restored(house)
-        deadline_ms = (await house.ledger.registration(ada["id"])).hold_deadline_ms
-        assert deadline_ms >= (await house.service.base.stores.restores.last()).holds_until_ms
-        assert (await notices_of(house))[NoticeKind.HOLD_EXTENDED] == 0
+    async with running_platform() as platform:
+        ada = await order_by_transfer(platform, await platform.open_event(**SOON), "Ada")
+        await simulate_restore(platform)
+        deadline_ms = (await platform.ledger.registration(ada["id"])).hold_deadline_ms
+        assert deadline_ms >= (await platform.service.base.stores.restores.last()).holds_until_ms
+        assert (await notices_of(platform))[NoticeKind.HOLD_EXTENDED] == 0
 
 
 async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
@@ -116,26 +116,26 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
 
     The number without it belongs to a lost invoice.
     """
-    async with a_business(**TERMS) as (house, event):
-        await restored(house)
+    async with invoicing_platform(**TERMS) as (platform, event):
+        await simulate_restore(platform)
         for name in ("Ada", "Bo", "Cy"):
-            response = await house.register(event, person(name, payment="transfer", invoice={}))
+            response = await platform.register(event, person(name, payment="transfer", invoice={}))
         cy = response.json()["registration"]["id"]
-        (invoice,) = (await house.organizer.get(f"/v1/registrations/{cy}/invoices")).json()["items"]
+        (invoice,) = (await platform.organizer.get(f"/v1/registrations/{cy}/invoices")).json()["items"]
         rows = f"Date,Amount,Payer,Purpose\n2031-01-02,119.00,X,{invoice['number']}\n"
         rows += "2031-01-03,119.00,Y,PARTY-0003\n"
         path, headers = f"/v1/events/{event}", {"content-type": "text/csv"}
-        assert (await house.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
-        questions = (await house.organizer.get(f"{path}/payment-questions")).json()["items"]
+        assert (await platform.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
+        questions = (await platform.organizer.get(f"{path}/payment-questions")).json()["items"]
         assert sorted(cy in str(question) for question in questions) == [False, True]
 
 
 async def test_organizer_confirms_refunds_in_the_console():
-    async with a_console() as (house, _, browser):
-        office, owner = Office(house, await house.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, browser):
+        office, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
         await office.refund(ada, bo)
-        await restored(house)
+        await simulate_restore(platform)
         overview = await owner.open(f"/console/events/{office.event}")
         assert "2 refunds may have been sent" in overview
         assert "Import your bank files since then again" in overview
@@ -143,7 +143,7 @@ async def test_organizer_confirms_refunds_in_the_console():
         assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (True, False)
         assert "Refunds to send" not in page
         await owner.send({"action": "were_sent", "registrations": ada["id"], "money": "€25.00"})
-        assert owner.asked.startswith("Did the bank send €25.00?")
+        assert owner.confirmation.startswith("Did the bank send €25.00?")
         page = await owner.send({"action": "were_not_sent"})
         assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (False, True)
         assert "Refunds to send" in page
@@ -152,27 +152,29 @@ async def test_organizer_confirms_refunds_in_the_console():
 
 async def test_the_task_to_upload_statements_ends_with_an_upload():
     """An upload for one event does not cover another, and a new restore reopens the task."""
-    async with a_house() as house:
-        events = [await house.open_event(**TERMS | {"slug": slug}) for slug in ("gala", "ball")]
+    async with running_platform() as platform:
+        events = [await platform.open_event(**TERMS | {"slug": slug}) for slug in ("gala", "ball")]
         rows, headers = "Date,Amount,Payer,Purpose\n2031-01-02,7.00,X,Rent\n", {"content-type": "text/csv"}
 
         async def due_after(path=""):
-            assert not path or (await house.organizer.post(path, content=rows, headers=headers)).is_success
-            responses = [await house.organizer.get(f"/v1/events/{event}/restore-tasks") for event in events]
+            assert not path or (await platform.organizer.post(path, content=rows, headers=headers)).is_success
+            responses = [
+                await platform.organizer.get(f"/v1/events/{event}/restore-tasks") for event in events
+            ]
             return [response.json()["statements_due"] for response in responses]
 
-        await restored(house)
+        await simulate_restore(platform)
         assert await due_after("/v1/bank-statements?dry_run=true") == [True, True]
         assert await due_after(f"/v1/events/{events[0]}/payments") == [False, True]
         assert await due_after("/v1/bank-statements") == [False, False]
-        await restored(house)
+        await simulate_restore(platform)
         assert await due_after() == [True, True]
 
 
 async def test_organizer_with_invoice_details_is_warned_of_duplicate_invoices():
-    async with a_console() as (house, _, browser):
-        page, owner = f"/console/events/{await house.open_event(**TERMS)}", await browser()
-        await restored(house)
+    async with running_console() as (platform, _, browser):
+        page, owner = f"/console/events/{await platform.open_event(**TERMS)}", await browser()
+        await simulate_restore(platform)
         assert "creates duplicates" not in await owner.open(page)
-        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+        assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
         assert "creates duplicates" in await owner.open(page)

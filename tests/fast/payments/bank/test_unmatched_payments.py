@@ -4,26 +4,28 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house
 from tests.support.invoices.business import SELLER
-from tests.support.payments.questions import CSV, Desk
-from tests.support.payments.shop import begun, bought, practised
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.questions import CSV, EventPaymentsClient
+from tests.support.payments.shop import buy_in_test_mode, create_held_order, start_online_payment
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import running_platform
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 
 @pytest.fixture
 async def desk():
     """Yield a client for an open event with 25-euro tickets paid by bank transfer."""
-    async with a_house() as house:
-        yield Desk(house, await house.open_event(**TERMS, pools=[{"key": "main", "capacity": 50}]))
+    async with running_platform() as platform:
+        yield EventPaymentsClient(
+            platform, await platform.open_event(**TERMS, pools=[{"key": "main", "capacity": 50}])
+        )
 
 
-async def test_manually_recorded_payment_is_not_recorded_again(desk: Desk):
+async def test_manually_recorded_payment_is_not_recorded_again(desk: EventPaymentsClient):
     """The row could also be a second payment, so the organizer must decide."""
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada")
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
     path = f"/v1/registrations/{ada['id']}/payments"
-    await desk.house.organizer.post(path, json={"amount_minor": 2500, "reference": "seen at the bank"})
+    await desk.platform.organizer.post(path, json={"amount_minor": 2500, "reference": "seen at the bank"})
     report = await desk.send(f"{ada['payment']['reference']};25,00")
     assert [(row["result"], row["reason"]) for row in report["payments"]] == [("question", "recorded_before")]
     assert await desk.balance(ada) == ("confirmed", 2500, 0)
@@ -35,8 +37,8 @@ async def test_manually_recorded_payment_is_not_recorded_again(desk: Desk):
     assert await desk.balance(ada) == ("confirmed", 2500, 0)
 
 
-async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: Desk):
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada")
+async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: EventPaymentsClient):
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
     rows = (f"{ada['payment']['reference']};25,00", "Spende;10,00", f"{ada['payment']['reference']};25,00")
     dry_run = await desk.send(*rows, query="?dry_run=true")
     assert [row["result"] for row in dry_run["payments"]] == ["would_record", "unmatched", "question"]
@@ -63,8 +65,8 @@ async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: Desk):
     assert len(await desk.questions()) == 2
 
 
-async def test_underpayment_is_accepted_or_leaves_the_rest_due(desk: Desk):
-    ada, bo = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Ada", "Bo")]
+async def test_underpayment_is_accepted_or_leaves_the_rest_due(desk: EventPaymentsClient):
+    ada, bo = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Ada", "Bo")]
     report = await desk.send(*(f"{registration['payment']['reference']};24,00" for registration in (ada, bo)))
     assert {row["reason"] for row in report["payments"]} == {"too_little"}
     assert await desk.balance(ada) == ("held", 0, 2500)
@@ -76,8 +78,8 @@ async def test_underpayment_is_accepted_or_leaves_the_rest_due(desk: Desk):
     assert await desk.balance(bo) == ("held", 2400, 100)
 
 
-async def test_transfer_for_two_registrations_is_split(desk: Desk):
-    ada, bo = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Ada", "Bo")]
+async def test_transfer_for_two_registrations_is_split(desk: EventPaymentsClient):
+    ada, bo = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Ada", "Bo")]
     both = " und ".join(registration["payment"]["reference"] for registration in (ada, bo))
     await desk.send(f"{both};50,00")
     (question,) = await desk.questions()
@@ -89,15 +91,15 @@ async def test_transfer_for_two_registrations_is_split(desk: Desk):
     for registration in (ada, bo):
         assert await desk.balance(registration) == ("confirmed", 2500, 0)
     assert (await desk.answer(question)).json()["parts"] == [], "it was answered before"
-    cleo, dora = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Cleo", "Dora")]
-    emil = await paid_by_transfer(desk.house, desk.event, "Emil")
+    cleo, dora = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Cleo", "Dora")]
+    emil = await order_by_transfer(desk.platform, desk.event, "Emil")
     await desk.send("conference 2 persons;50,00", f"{emil['payment']['reference']};25,00")
     (question,) = await desk.questions()
     assert (question["reason"], question["suggested_by"]) == ("no_reference", "amount")
     assert {part["registration"] for part in question["suggestion"]} == {cleo["id"], dora["id"]}
 
 
-async def test_registration_is_suggested_by_transliterated_name(desk: Desk):
+async def test_registration_is_suggested_by_transliterated_name(desk: EventPaymentsClient):
     for name in ("Ada Löwe", "Bo Berg", "Günther Jäger"):
         registration = await desk.registered(name)
     await desk.send("JAEGER, GUENTHER Ticket;25,00")
@@ -109,9 +111,9 @@ async def test_registration_is_suggested_by_transliterated_name(desk: Desk):
 
 
 @pytest.mark.parametrize("text", ["Rechnung HC27-0002 vom 4.1.", "re hc27 0002", "HC270002"])
-async def test_registration_is_suggested_by_invoice_number(desk: Desk, text: str):
+async def test_registration_is_suggested_by_invoice_number(desk: EventPaymentsClient, text: str):
     """Companies often quote the invoice number, and their name differs from the attendee's."""
-    organizer = desk.house.organizer
+    organizer = desk.platform.organizer
     await organizer.put("/v1/invoice-details", json=SELLER)
     await organizer.put(f"/v1/events/{desk.event}/invoice-prefix", json={"prefix": "HC27-"})
     registrations = [await desk.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")]
@@ -122,36 +124,36 @@ async def test_registration_is_suggested_by_invoice_number(desk: Desk, text: str
     assert [part["registration"] for part in question["suggestion"]] == [registrations[1]["id"]]
 
 
-async def test_erasure_removes_payer_and_text_from_a_question(desk: Desk):
+async def test_erasure_removes_payer_and_text_from_a_question(desk: EventPaymentsClient):
     """The amount stays, because the organizer still has that money."""
     await desk.registered("Ada Löwe")
     await desk.send("Ada Löwe;20,00")
     (question,) = await desk.questions()
     assert "Löwe" in question["text"]
     erasures = f"/v1/events/{desk.event}/erasures"
-    await desk.house.organizer.post(erasures, json={"email": "8@example.org"})
+    await desk.platform.organizer.post(erasures, json={"email": "8@example.org"})
     (question,) = await desk.questions()
     assert (question["text"], question["payer"], question["amount_minor"]) == (None, None, 2000)
     assert question["suggestion"][0]["name"] is None
 
 
-async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(desk: Desk):
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada", 2)
+async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(desk: EventPaymentsClient):
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada", 2)
     path = f"/v1/registrations/{ada['id']}/transfer"
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
-    response = await desk.house.organizer.post(path, json=gift)
+    response = await desk.platform.organizer.post(path, json=gift)
     assert response.status_code == 200, response.text
     report = await desk.send(f"{ada['payment']['reference']};50,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
-    listed = (await desk.house.organizer.get(f"/v1/events/{desk.event}/registrations")).json()["items"]
+    listed = (await desk.platform.organizer.get(f"/v1/events/{desk.event}/registrations")).json()["items"]
     assert [(row["status"], row["payment"]["paid_minor"]) for row in listed] == [("confirmed", 2500)] * 2
 
 
-async def test_transfer_for_another_event_creates_no_question(desk: Desk):
+async def test_transfer_for_another_event_creates_no_question(desk: EventPaymentsClient):
     """Both events use one bank account, so each statement contains the other event's payments."""
-    other = Desk(desk.house, await desk.house.open_event(**TERMS, slug="spring"))
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada")
-    bo = await paid_by_transfer(desk.house, other.event, "Bo")
+    other = EventPaymentsClient(desk.platform, await desk.platform.open_event(**TERMS, slug="spring"))
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
+    bo = await order_by_transfer(desk.platform, other.event, "Bo")
     report = await desk.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["other_event"]
     assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
@@ -160,10 +162,10 @@ async def test_transfer_for_another_event_creates_no_question(desk: Desk):
     assert [row["result"] for row in report["payments"]] == ["recorded"]
 
 
-async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: Desk):
-    other = Desk(desk.house, await desk.house.open_event(**TERMS, slug="spring"))
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada")
-    bo = await paid_by_transfer(desk.house, other.event, "Bo", 2)
+async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: EventPaymentsClient):
+    other = EventPaymentsClient(desk.platform, await desk.platform.open_event(**TERMS, slug="spring"))
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
+    bo = await order_by_transfer(desk.platform, other.event, "Bo", 2)
     for event_desk, registration, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
         await event_desk.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
         (question,) = await event_desk.questions()
@@ -173,10 +175,10 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: Desk):
         assert await event_desk.balance(registration) == ("confirmed", owed_minor, 0)
 
 
-async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: Desk):
+async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: EventPaymentsClient):
     text = "Date,Purpose,Amount,Currency\n2031-01-04,Gift,12.50,CHF\n2031-01-04,Gift,1.00,EUR\n"
     path = f"/v1/events/{desk.event}/payments"
-    report = (await desk.house.organizer.post(path, content=text.encode(), headers=CSV)).json()
+    report = (await desk.platform.organizer.post(path, content=text.encode(), headers=CSV)).json()
     assert [(row["amount_minor"], row["currency"]) for row in report["payments"]] == [
         (1250, "CHF"),
         (100, "EUR"),
@@ -184,8 +186,8 @@ async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: Desk):
     assert (report["summary"]["questions"], report["summary"]["questions_minor"]) == (2, 100)
 
 
-async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: Desk):
-    ada = await paid_by_transfer(desk.house, desk.event, "Ada")
+async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: EventPaymentsClient):
+    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
     await desk.send("Gift;25,00")
     (question,) = await desk.questions()
     assert question["suggested_by"] == "amount"
@@ -199,19 +201,21 @@ async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: Desk)
 
 @pytest.mark.parametrize("provider", ["stripe", "practice"])
 async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorded(provider):
-    async with a_house(payment_providers={"stripe": (stripe := SimulatedProvider())}) as house:
-        await house.adopted()
+    async with running_platform(payment_providers={"stripe": (stripe := SimulatedProvider())}) as platform:
+        await platform.adopted()
         account = {"provider": provider} | ({"secret": "rk_live_1"} if provider == "stripe" else {})
-        await house.organizer.put("/v1/payment-account", json=account)
-        desk = Desk(house, await house.open_event(payment=TERMS["payment"] | {"online": {}}))
-        registration, link = await bought(house, desk.event)
-        payment = (await begun(house, link))["id"]
+        await platform.organizer.put("/v1/payment-account", json=account)
+        desk = EventPaymentsClient(
+            platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
+        )
+        registration, link = await create_held_order(platform, desk.event)
+        payment = (await start_online_payment(platform, link))["id"]
         if provider == "stripe":
             stripe.pay(payment)
         else:
-            await house.public.post(f"/practice-payments/{payment}", data={"do": "pay"})
-        await house.public.get(f"/r/{link}/paid")
-        view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"})
+        await platform.public.get(f"/r/{link}/paid")
+        view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         assert view["status"] == "confirmed"
         await desk.send(f"{view['payment']['reference']};25,00")
         (question,) = await desk.questions()
@@ -224,18 +228,20 @@ async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorde
 
 
 async def test_real_payment_for_test_mode_tickets_is_refused_until_cancellation():
-    async with a_house() as house:
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        desk = Desk(house, await house.open_event(payment=TERMS["payment"] | {"online": {}}))
-        registration, *_ = await practised(house, desk.event)
+    async with running_platform() as platform:
+        await platform.adopted()
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        desk = EventPaymentsClient(
+            platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
+        )
+        registration, *_ = await buy_in_test_mode(platform, desk.event)
         path = f"/v1/registrations/{registration}"
-        reference = (await house.organizer.get(path)).json()["registration"]["payment"]["reference"]
+        reference = (await platform.organizer.get(path)).json()["registration"]["payment"]["reference"]
         await desk.send(f"{reference};0,01")
         (question,) = await desk.questions()
         refused = await desk.answer(question)
         assert (refused.status_code, "test tickets" in refused.text) == (422, True)
-        assert (await house.organizer.get(path)).json()["registration"]["practice"] is True
-        assert (await house.organizer.post(f"{path}/cancel")).is_success
+        assert (await platform.organizer.get(path)).json()["registration"]["practice"] is True
+        assert (await platform.organizer.post(f"{path}/cancel")).is_success
         recorded = await desk.answer(question, parts=[{"registration": registration, "amount_minor": 1}])
         assert recorded.status_code == 200, recorded.text

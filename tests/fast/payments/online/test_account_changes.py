@@ -5,7 +5,7 @@ it.
 import pytest
 
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop, balance
+from tests.support.payments.restores import balance, restorable_shop
 
 MARCH, APRIL = "2031-03", "2031-04"
 
@@ -14,7 +14,7 @@ MARCH, APRIL = "2031-03", "2031-04"
 @in_simulated_time
 async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
     """If the key may not read the account's id, the earlier payments tell the accounts apart."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.skip_days(30)
         await shop.books(MARCH)
@@ -42,10 +42,10 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
 @in_simulated_time
 async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
     """The old key is revoked, and the account was removed in between."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.books(MARCH)
-        await shop.house.organizer.delete("/v1/payment-account")
+        await shop.platform.organizer.delete("/v1/payment-account")
         shop.double.secret, shop.double.unreadable_resources = "rk_live_2", unreadable
         await shop.save_account()
         await shop.cancel(ada)
@@ -59,9 +59,9 @@ async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
 
 @in_simulated_time
 async def test_money_at_a_removed_account_is_not_reported_as_a_difference():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.buy("Ada")
-        await shop.house.organizer.delete("/v1/payment-account")
+        await shop.platform.organizer.delete("/v1/payment-account")
         await shop.connect("rk_live_2")
         await shop.buy("Bo")
         assert balance(await shop.books(MARCH)) == {"Payments": 50, "Fees": -1, "At": -24.5, "Closing": 24.5}
@@ -71,8 +71,8 @@ async def test_money_at_a_removed_account_is_not_reported_as_a_difference():
 @in_simulated_time
 async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
     """The key is saved even if it lacks permission to register webhooks."""
-    async with a_restored_shop() as shop:
-        await shop.house.organizer.delete("/v1/payment-account")
+    async with restorable_shop() as shop:
+        await shop.platform.organizer.delete("/v1/payment-account")
         shop.double.read_only_resources = () if may_register else ("webhook_endpoints",)
         for _ in range(2):
             account = await shop.save_account(notice_secret="")
@@ -86,7 +86,7 @@ async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
 @in_simulated_time
 async def test_two_profiles_of_a_mollie_organization_have_one_balance():
     """The new key cannot read the earlier payments."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         await shop.buy("Ada")
         before = balance(await shop.books(MARCH))
         shop.double.secret, shop.double.payments = "live_2", {}
@@ -97,7 +97,7 @@ async def test_two_profiles_of_a_mollie_organization_have_one_balance():
 @in_simulated_time
 async def test_payouts_of_an_earlier_account_stay_readable():
     """The last payout arrives after the switch. A revoked key hides only its own payouts."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.buy("Ada")
         first = await shop.connect("rk_live_2")
         first.listed = 2
@@ -111,7 +111,9 @@ async def test_payouts_of_an_earlier_account_stay_readable():
             assert listed == payouts[::-1]
         (part,) = (await shop.get(f"/v1/payouts/{payouts[0]}"))["parts"]
         assert (part["event"], part["amount_minor"]) == (shop.event, 2500)
-        assert ",2500," in (await shop.house.organizer.get(f"/v1/payouts/{payouts[0]}/file?format=csv")).text
+        assert (
+            ",2500," in (await shop.platform.organizer.get(f"/v1/payouts/{payouts[0]}/file?format=csv")).text
+        )
         first.secret = "rk_live_rolled"
         assert [payout["id"] for payout in (await shop.get("/v1/payouts"))["items"]] == payouts[-1:]
 
@@ -119,15 +121,15 @@ async def test_payouts_of_an_earlier_account_stay_readable():
 @in_simulated_time
 async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
     """A test checkout would issue a valid ticket without real money."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         live = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         path = f"/v1/registrations/{ada.id}/online-payments"
-        assert (await shop.house.organizer.post(path, json={})).json()["mode"] == "test"
+        assert (await shop.platform.organizer.post(path, json={})).json()["mode"] == "test"
         test, shop.double = shop.double, live
         await shop.save_account()
-        assert (await shop.house.organizer.post(path, json={})).json()["mode"] == "live"
+        assert (await shop.platform.organizer.post(path, json={})).json()["mode"] == "live"
         assert "open" not in {page.state for page in test.payments.values()}
 
 
@@ -135,30 +137,32 @@ async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
 @in_simulated_time
 async def test_a_test_page_that_is_paid_after_the_live_key_is_saved_pays_for_nothing(provider, key):
     """The buyer still has the page open, and Mollie cannot close it."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         live = await shop.connect(key)
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         path = f"/v1/registrations/{ada.id}"
-        await shop.house.organizer.post(f"{path}/online-payments", json={})
+        await shop.platform.organizer.post(f"{path}/online-payments", json={})
         test, shop.double = shop.double, live
         await shop.save_account()
         test.pay(list(test.payments)[-1])
         await shop.skip_days(1)
         assert (await shop.get(path))["registration"]["payment"]["due_minor"] == 1000
-        assert (await shop.house.organizer.post(f"{path}/online-payments", json={})).json()["mode"] == "live"
+        assert (await shop.platform.organizer.post(f"{path}/online-payments", json={})).json()[
+            "mode"
+        ] == "live"
 
 
 @in_simulated_time
 async def test_change_feed_distinguishes_test_money_from_revenue():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         live = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         shop.double = live
         await shop.save_account()
         bo = await shop.buy("Bo")
-        changes = (await shop.house.organizer.get("/v1/changes?expand=registrations")).json()
+        changes = (await shop.platform.organizer.get("/v1/changes?expand=registrations")).json()
         assert {
             order["id"]: (order["payment"]["paid_minor"], order["payment"].get("test_minor"))
             for order in changes["registrations"]

@@ -10,7 +10,7 @@ from tests.payment_doubles import mollie, stripe
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
 from tests.support.payments.account_checks import replay
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import restorable_shop
 
 CHECK = "/v1/payment-account/check"
 TOKEN = mollie.MollieDouble.token_permissions
@@ -72,7 +72,7 @@ async def follow_instructions(shop):
 @in_simulated_time
 async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fix):
     """No other step fails, and the report replays to the same result."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         await set_up(shop)
         vars(shop.double).update(fault)
         report = await shop.post(CHECK)
@@ -85,7 +85,7 @@ async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fi
 @in_simulated_time
 async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provider):
     """The account has a buyer's payment and a payout, which the check reads."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         await set_up(shop)
         ada = await shop.buy("Ada")
         if provider == "mollie":
@@ -115,7 +115,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
 @in_simulated_time
 async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provider):
     """The check's payments appear neither in the books nor in the reconciliation."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         await shop.connect(TEST_KEYS[provider], listed=2)
         await set_up(shop)
         report = await follow_instructions(shop)
@@ -133,7 +133,7 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
 @in_simulated_time
 async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(monkeypatch):
     """A read-only check cannot detect either fault."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.connect("rk_test_1")
         await set_up(shop)
         shop.double.signing_secret = "whsec_rolled"
@@ -148,9 +148,9 @@ async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(m
 @in_simulated_time
 async def test_the_console_shows_the_check_until_the_account_changes():
     """An outage is not blamed on the key."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await set_up(shop)
-        owner, page = await signed_in(shop.house, shop._members), "/console/payment-account"
+        owner, page = await signed_in(shop.platform, shop._members), "/console/payment-account"
         assert "Check this account" in await owner.open(page)
         shop.reachable = False
         assert "cannot be reached" in await owner.send({}, f"{page}/check")

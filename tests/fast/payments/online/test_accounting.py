@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.platform import person, running_platform, strong_key
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund, RefundOrder, RefundState
 
@@ -21,47 +21,49 @@ from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund,
 class Shop:
     """An event that is paid online, and its provider."""
 
-    def __init__(self, house, provider, event):
-        self.house = house
+    def __init__(self, platform, provider, event):
+        self.platform = platform
         self.provider = provider
         self.event = event
         self.path = f"/v1/events/{event}"
 
     async def sell(self, name, fee_minor=None):
         """Sell a ticket and return the payment id and the registration id."""
-        created = (await self.house.register(self.event, person(name))).json()
+        created = (await self.platform.register(self.event, person(name))).json()
         path = f"/v1/registrations/{created['link']}/online-payments"
-        response = await self.house.public.post(path, json={}, headers={"idempotency-key": strong_key()})
+        response = await self.platform.public.post(path, json={}, headers={"idempotency-key": strong_key()})
         payment = response.json()["id"]
         self.provider.page_of(payment).fee_minor = fee_minor
         self.provider.pay(payment)
-        await self.house.public.get(f"/r/{created['link']}/paid")
+        await self.platform.public.get(f"/r/{created['link']}/paid")
         return payment, created["registration"]["id"]
 
     async def refund(self, payment, registration, amount_minor):
         path = f"/v1/registrations/{registration}/refunds"
         body = {"payment": payment, "amount_minor": amount_minor}
-        assert (await self.house.organizer.post(path, json=body)).is_success
+        assert (await self.platform.organizer.post(path, json=body)).is_success
 
     async def get(self, path, **query):
-        response = await self.house.organizer.get(path, params=query)
+        response = await self.platform.organizer.get(path, params=query)
         assert response.is_success, response.text
         return response
 
 
 @asynccontextmanager
-async def a_shop(**fields):
+async def running_shop(**fields):
     provider = SimulatedProvider()
-    async with a_house(payment_providers={"stripe": provider}) as house:
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        yield Shop(house, provider, await house.open_event(payment={"online": {}}, **fields))
+    async with running_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        yield Shop(platform, provider, await platform.open_event(payment={"online": {}}, **fields))
 
 
 @pytest.mark.parametrize("currency", ["EUR", "JPY", "KWD"])
 async def test_event_totals_export_and_payout_agree(currency):
     price = {"amount_minor": 2505, "currency": currency}
-    async with a_shop(categories=[{"key": "std", "title": "Standard", "price": price}]) as shop:
+    async with running_shop(categories=[{"key": "std", "title": "Standard", "price": price}]) as shop:
         first = await shop.sell("Ada", 55)
         await shop.sell("Bo")
         await shop.refund(*first, 1001)
@@ -88,7 +90,7 @@ async def test_event_totals_export_and_payout_agree(currency):
 
 async def test_a_payout_counts_a_failed_refund_once():
     """The provider lists a failed refund as two movements."""
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         await shop.refund(*await shop.sell("Ada"), 500)
         moved = shop.provider._moved
         shop.provider._moved = lambda name: [*moved(name), replace([*moved(name)][-1], amount_minor=500)]
@@ -98,7 +100,7 @@ async def test_a_payout_counts_a_failed_refund_once():
 
 
 async def test_reconciliation_reports_every_kind_of_difference():
-    async with a_shop() as shop:
+    async with running_shop() as shop:
         ada, bo, cleo = [await shop.sell(name) for name in ("Ada", "Bo", "Cleo")]
         await shop.refund(*cleo, 500)
 

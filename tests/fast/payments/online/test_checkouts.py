@@ -7,10 +7,10 @@ import asyncio
 
 import pytest
 
-from tests.support.house import person, strong_key
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import Buyer, a_restored_shop
+from tests.support.payments.restores import Buyer, restorable_shop
 from tests.support.payments.shop import status
+from tests.support.platform import person, strong_key
 from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
@@ -34,9 +34,9 @@ async def new_checkout(shop, buyer):
 @RULES
 @in_simulated_time
 async def test_outdated_checkout_is_never_offered(provider, rules_version):
-    async with a_restored_shop(provider, rules_version) as shop:
+    async with restorable_shop(provider, rules_version) as shop:
         old = await outdated_checkout(shop)
-        assert old.page not in (await shop.house.public.get(f"/r/{old.link}/pay")).text
+        assert old.page not in (await shop.platform.public.get(f"/r/{old.link}/pay")).text
         listed = await shop.get(f"/v1/registrations/{old.id}/online-payments")
         assert [payment["url"] for payment in listed["items"]] == [None]
         new = await shop.pay(await new_checkout(shop, old))
@@ -48,11 +48,11 @@ async def test_outdated_checkout_is_never_offered(provider, rules_version):
 @in_simulated_time
 async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
     """The old checkout may have been paid, so no new one opens until the provider responds."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         old = await outdated_checkout(shop)
         shop.reachable = False
         path, headers = f"/v1/registrations/{old.link}/online-payments", {"idempotency-key": strong_key()}
-        assert (await shop.house.public.post(path, json={}, headers=headers)).status_code == 503
+        assert (await shop.platform.public.post(path, json={}, headers=headers)).status_code == 503
         shop.reachable = True
         assert (await new_checkout(shop, old)).page != old.page
 
@@ -61,9 +61,9 @@ async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
 @in_simulated_time
 async def test_hold_does_not_expire_during_a_provider_outage(provider):
     """The buyer may already have paid."""
-    async with a_restored_shop(provider, **ONE_SEAT) as shop:
+    async with restorable_shop(provider, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
-        await shop.house.register(shop.event, person("Bo"))
+        await shop.platform.register(shop.event, person("Bo"))
         shop.reachable = False
         await shop.pay(ada)
         await asyncio.sleep(HOLD_OVER_S)
@@ -77,7 +77,7 @@ async def test_hold_does_not_expire_during_a_provider_outage(provider):
 @in_simulated_time
 async def test_overpayment_through_an_outdated_checkout_is_refunded(pays_both):
     """Mollie still accepts the old checkout, even after the new one was paid."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         old = await outdated_checkout(shop)
         new = await new_checkout(shop, old)
         if pays_both:
@@ -92,11 +92,14 @@ async def test_overpayment_through_an_outdated_checkout_is_refunded(pays_both):
 @in_simulated_time
 async def test_a_hold_ends_on_time_while_its_page_is_open(provider, rules_version):
     """The seat goes to the waitlist. A payment that Mollie accepts afterwards is refunded."""
-    async with a_restored_shop(provider, rules_version, **ONE_SEAT) as shop:
+    async with restorable_shop(provider, rules_version, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
-        waiting = (await shop.house.register(shop.event, person("Bo"))).json()["registration"]["id"]
+        waiting = (await shop.platform.register(shop.event, person("Bo"))).json()["registration"]["id"]
         await asyncio.sleep(HOLD_OVER_S)
-        assert [await status(shop.house, ada.id), await status(shop.house, waiting)] == ["expired", "held"]
+        assert [await status(shop.platform, ada.id), await status(shop.platform, waiting)] == [
+            "expired",
+            "held",
+        ]
         assert shop.double.pay(ada.page) is (provider == "mollie")
         await shop.settle()
         assert await shop.balance(ada) == ("expired", 0)
@@ -106,10 +109,10 @@ async def test_a_hold_ends_on_time_while_its_page_is_open(provider, rules_versio
 @in_simulated_time
 async def test_a_late_payment_gets_a_free_seat_even_without_a_webhook():
     """An abandoned checkout is still polled, at the usual intervals."""
-    async with a_restored_shop("mollie", **ONE_SEAT) as shop:
+    async with restorable_shop("mollie", **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
         await asyncio.sleep(HOLD_OVER_S + 60)
-        assert await status(shop.house, ada.id) == "expired"
+        assert await status(shop.platform, ada.id) == "expired"
         assert shop.double.pay(ada.page)
         await asyncio.sleep(200)
         assert await shop.balance(ada) == ("confirmed", 2500)
@@ -119,7 +122,7 @@ async def test_a_late_payment_gets_a_free_seat_even_without_a_webhook():
 @in_simulated_time
 async def test_second_equal_refund_waits_an_hour_without_polling():
     """Mollie rejects a refund of the same amount within an hour as a duplicate."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(ada)

@@ -9,10 +9,24 @@ from contextlib import asynccontextmanager
 import pytest
 from msgspec import UNSET
 
-from tests.support.house import notices_of, strong_key
-from tests.support.payments.refunds import BO, failed, give_back, gone_back, paid, refund_recorded
-from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed, refund_is
-from tests.support.series.date_changes import a_course
+from tests.support.payments.refunds import (
+    BO,
+    buy_online,
+    cancel_as_attendee,
+    fail_first_refund,
+    wait_for_recorded_refund,
+    wait_for_refund,
+)
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_refund_state,
+)
+from tests.support.platform import notices_of, strong_key
+from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import ClosePayment
 from veltrix.domain.limits import NEWEST_RULES
@@ -35,49 +49,51 @@ TERMS = {
 class Purchase:
     """Ada's paid tickets, and what the organizer and the provider see of her payment."""
 
-    def __init__(self, house, provider, events, registration, link, payment):
-        self.house, self.provider, self.events = house, provider, events
+    def __init__(self, platform, provider, events, registration, link, payment):
+        self.platform, self.provider, self.events = platform, provider, events
         self.registration, self.link, self.payment = registration, link, payment
         self.path = f"/v1/registrations/{registration}"
         self.problems_path = f"/v1/events/{events[0]}/online-payment-problems"
         self.page = provider.page_of(payment)
 
-    async def refund_seat(self, seat=2):
+    async def refund_ticket(self, seat=2):
         """Cancel a ticket and wait until the provider accepts its refund."""
-        assert (await give_back(self.house, self.link, seat)).is_success
-        await refund_is(self.house, self.events[0], f"{self.payment}-1", "on_its_way", "done")
+        assert (await cancel_as_attendee(self.platform, self.link, seat)).is_success
+        await wait_for_refund_state(self.platform, self.events[0], f"{self.payment}-1", "on_its_way", "done")
 
     async def fail(self):
-        await failed(self.house, self.provider, self.events[0], self.payment)
+        await fail_first_refund(self.platform, self.provider, self.events[0], self.payment)
 
-    async def checked(self):
+    async def wait_for_worker(self):
         """Wait until the worker has checked the payment again, and has nothing left to do."""
-        payments = self.house.service.features.online_payments
+        payments = self.platform.service.features.online_payments
         await payments.due_now("acme", self.payment, {})
 
         async def is_idle():
             record = await payments.records.get("acme", self.payment)
-            return record.document.due_ms > self.house.clock.now_ms() + 3_600_000
+            return record.document.due_ms > self.platform.clock.now_ms() + 3_600_000
 
         await eventually(is_idle)
 
-    async def listed(self):
+    async def owed_amounts(self):
         """Return the amounts of the failed refunds that the organizer still owes."""
-        problems = (await self.house.organizer.get(self.problems_path)).json()["items"]
+        problems = (await self.platform.organizer.get(self.problems_path)).json()["items"]
         return [item["amount_minor"] for problem in problems for item in problem["refunds"] if item["owed"]]
 
     async def balance(self, registration=""):
-        response = await self.house.organizer.get(f"/v1/registrations/{registration or self.registration}")
+        response = await self.platform.organizer.get(f"/v1/registrations/{registration or self.registration}")
         payment = response.json()["registration"]["payment"]
         return payment["paid_minor"], payment["due_minor"]
 
     async def account_refunds(self):
-        account = (await self.house.ledger.registration(self.registration)).account
+        account = (await self.platform.ledger.registration(self.registration)).account
         return [] if account is UNSET else [(item.status, item.amount_minor) for item in account.refunds]
 
     async def post(self, action, body, link=""):
         client, path = (
-            (self.house.public, f"/v1/registrations/{link}") if link else (self.house.organizer, self.path)
+            (self.platform.public, f"/v1/registrations/{link}")
+            if link
+            else (self.platform.organizer, self.path)
         )
         response = await client.post(f"{path}/{action}", json=body, headers={"idempotency-key": strong_key()})
         assert response.is_success, response.text
@@ -89,23 +105,25 @@ class Purchase:
 
 
 @asynccontextmanager
-async def a_purchase(rules, seats=2, *, series=False, **changes):
+async def paid_purchase(rules, seats=2, *, series=False, **changes):
     terms = TERMS | changes
-    async with a_shop(rules_version=rules, **terms) as (house, provider, event):
-        events = (await a_course(house, **terms))[1] if series else [event]
-        purchase = Purchase(house, provider, events, *await paid(house, provider, events[0], "Ada", seats))
-        await purchase.checked()  # the worker stores the payment after the registration is confirmed
+    async with online_shop(rules_version=rules, **terms) as (platform, provider, event):
+        events = (await create_rebookable_series(platform, **terms))[1] if series else [event]
+        purchase = Purchase(
+            platform, provider, events, *await buy_online(platform, provider, events[0], "Ada", seats)
+        )
+        await purchase.wait_for_worker()  # the worker stores the payment after the registration is confirmed
         yield purchase
 
 
 @both_rules
 async def test_a_refund_is_sent_once_with_one_mail(rules):
     """The refund counts as sent as soon as the provider accepts it."""
-    async with a_purchase(rules) as ada:
-        await ada.refund_seat()
-        await ada.checked()
+    async with paid_purchase(rules) as ada:
+        await ada.refund_ticket()
+        await ada.wait_for_worker()
         assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
-        assert (await notices_of(ada.house))[NoticeKind.REFUNDED] == 1
+        assert (await notices_of(ada.platform))[NoticeKind.REFUNDED] == 1
         assert await ada.account_refunds() == ([] if rules == 10 else [(RefundStatus.SENT, 4000)])
 
 
@@ -116,27 +134,27 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
     async def reject(*_):
         raise Rejected("balance_insufficient")
 
-    async with a_purchase(rules) as ada:
+    async with paid_purchase(rules) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", reject)
-            await give_back(ada.house, ada.link, 2)
-            assert await eventually(ada.listed) == [4000]
+            await cancel_as_attendee(ada.platform, ada.link, 2)
+            assert await eventually(ada.owed_amounts) == [4000]
         for amount_minor, owed_minor in ((1000, 3000), (3000, 0)):
             await ada.post("refunds", {"payment": ada.payment, "amount_minor": amount_minor})
             assert await ada.balance() == (4000 + owed_minor, -owed_minor)
-            await ada.checked()
-            assert (ada.page.refunded_minor, sum(await ada.listed())) == (4000 - owed_minor, owed_minor)
+            await ada.wait_for_worker()
+            assert (ada.page.refunded_minor, sum(await ada.owed_amounts())) == (4000 - owed_minor, owed_minor)
 
 
 @both_rules
 async def test_new_refund_does_not_resend_a_failed_one(rules):
-    async with a_purchase(rules) as ada:
-        await ada.refund_seat()
+    async with paid_purchase(rules) as ada:
+        await ada.refund_ticket()
         await ada.fail()
-        await give_back(ada.house, ada.link)
-        await gone_back(ada.provider, ada.payment, 4000)
-        await ada.checked()
-        assert (ada.page.refunded_minor, await ada.listed()) == (4000, [4000])
+        await cancel_as_attendee(ada.platform, ada.link)
+        await wait_for_refund(ada.provider, ada.payment, 4000)
+        await ada.wait_for_worker()
+        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (4000, [4000])
 
 
 @both_rules
@@ -144,10 +162,10 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
     """The failure reaches the log, but the worker's write of the payment record loses to a concurrent
     write.
     """
-    async with a_purchase(rules) as ada:
-        await ada.refund_seat()
-        await ada.checked()
-        payments, lost = ada.house.service.features.online_payments, []
+    async with paid_purchase(rules) as ada:
+        await ada.refund_ticket()
+        await ada.wait_for_worker()
+        payments, lost = ada.platform.service.features.online_payments, []
         change = payments.records.change
 
         async def lose_first_failure(record, value, **fields):
@@ -158,60 +176,67 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
 
         monkeypatch.setattr(payments.records, "change", lose_first_failure)
         await ada.fail()
-        await ada.checked()
-        assert (len(lost), await ada.listed(), len(ada.page.refunds)) == (1, [4000], 1)
+        await ada.wait_for_worker()
+        assert (len(lost), await ada.owed_amounts(), len(ada.page.refunds)) == (1, [4000], 1)
 
 
 @both_rules
 async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
-    async with a_purchase(rules) as ada:
-        await ada.refund_seat()
+    async with paid_purchase(rules) as ada:
+        await ada.refund_ticket()
         await ada.fail()
         await ada.post("addons", {"seat": 1, "category": "meal"}, ada.link)
-        assert await ada.listed() == [2500]
-        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
-        await ada.checked()
-        assert (await ada.balance(), await ada.listed(), ada.page.refunded_minor) == ((5500, 0), [], 0)
+        assert await ada.owed_amounts() == [2500]
+        await ada.platform.organizer.post(
+            f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
+        )
+        await ada.wait_for_worker()
+        assert (await ada.balance(), await ada.owed_amounts(), ada.page.refunded_minor) == ((5500, 0), [], 0)
 
 
 @both_rules
 async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
     """Manual refunds reduce the listed amount, and a later "returned in another way" records nothing."""
-    async with a_purchase(rules) as ada:
-        await ada.refund_seat()
+    async with paid_purchase(rules) as ada:
+        await ada.refund_ticket()
         await ada.fail()
         await ada.post("payments", {"amount_minor": -1000})
-        assert await ada.listed() == [3000]
+        assert await ada.owed_amounts() == [3000]
         await ada.post("payments", {"amount_minor": -3000})
-        assert (await ada.house.organizer.get(ada.problems_path)).json()["items"] == []
-        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
-        await ada.checked()
+        assert (await ada.platform.organizer.get(ada.problems_path)).json()["items"] == []
+        await ada.platform.organizer.post(
+            f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
+        )
+        await ada.wait_for_worker()
         assert (await ada.balance(), ada.page.refunded_minor) == ((4000, 0), 0)
 
 
 @both_rules
 async def test_a_failed_refund_of_undecided_money_is_owed(rules):
     """By requesting the refund, the organizer decided that the money is owed."""
-    async with a_purchase(rules, refund_steps=[], returning=True) as ada:
-        await give_back(ada.house, ada.link, 2)
+    async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
+        await cancel_as_attendee(ada.platform, ada.link, 2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
         await ada.fail()
-        await ada.checked()
-        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 0)
-        await ada.house.adopt_newest_rules()
-        await ada.checked()
-        assert (await ada.listed(), await ada.account_refunds()) == ([4000], [(RefundStatus.FAILED, 4000)])
+        await ada.wait_for_worker()
+        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 0)
+        await ada.platform.adopt_newest_rules()
+        await ada.wait_for_worker()
+        assert (await ada.owed_amounts(), await ada.account_refunds()) == (
+            [4000],
+            [(RefundStatus.FAILED, 4000)],
+        )
 
 
 @both_rules
 async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(rules):
     """Resending the refund would leave the tickets underpaid."""
-    async with a_purchase(rules) as ada:
+    async with paid_purchase(rules) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         assert await ada.balance() == (7500, 500)
         await ada.fail()
-        await ada.checked()
-        (problem,) = (await ada.house.organizer.get(ada.problems_path)).json()["items"]
+        await ada.wait_for_worker()
+        (problem,) = (await ada.platform.organizer.get(ada.problems_path)).json()["items"]
         assert [(refund["unsettled"], refund["owed"]) for refund in problem["refunds"]] == [(True, False)]
         assert await ada.balance() == (8000, 0)
 
@@ -219,191 +244,206 @@ async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(
 @both_rules
 async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules):
     """The worker logged the failure, but crashed or lost a race before it stored the payment."""
-    async with a_purchase(rules) as ada:
-        records = ada.house.service.features.online_payments.records
-        await ada.refund_seat()
-        await ada.checked()
+    async with paid_purchase(rules) as ada:
+        records = ada.platform.service.features.online_payments.records
+        await ada.refund_ticket()
+        await ada.wait_for_worker()
         before = await records.get("acme", ada.payment)
         await ada.fail()
-        await ada.checked()
+        await ada.wait_for_worker()
         while await records.change(await records.get("acme", ada.payment), before.value) is None:
             pass
-        await ada.checked()
-        assert (ada.page.refunded_minor, await ada.listed()) == (0, [4000])
+        await ada.wait_for_worker()
+        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [4000])
 
 
 async def test_only_what_is_owed_counts_as_returned_in_another_way():
     """The first failed refund is not owed, because its money covers the ticket price again."""
-    async with a_purchase(NEWEST_RULES) as ada:
+    async with paid_purchase(NEWEST_RULES) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
-        await refund_is(ada.house, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
+        await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
         await ada.fail()
-        await ada.checked()
-        await give_back(ada.house, ada.link, 2)
-        await refund_is(ada.house, ada.events[0], f"{ada.payment}-2", "on_its_way", "done")
+        await ada.wait_for_worker()
+        await cancel_as_attendee(ada.platform, ada.link, 2)
+        await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-2", "on_its_way", "done")
         ada.provider.fail_refund([*ada.page.refunds][-1])
-        await ada.checked()
-        assert await ada.listed() == [4000]
-        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
-        assert (await ada.balance(), await ada.listed()) == ((4000, 0), [])
+        await ada.wait_for_worker()
+        assert await ada.owed_amounts() == [4000]
+        await ada.platform.organizer.post(
+            f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
+        )
+        assert (await ada.balance(), await ada.owed_amounts()) == ((4000, 0), [])
 
 
 @both_rules
 @pytest.mark.parametrize("action", ["release", "cancel the event"])
 async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatically(rules, action):
-    async with a_shop(rules_version=rules) as (house, provider, event):
-        registration, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with online_shop(rules_version=rules) as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         path = (
             f"/v1/registrations/{registration}/release"
             if action == "release"
             else f"/v1/events/{event}/cancel"
         )
-        assert (await house.organizer.post(path, json={})).is_success
-        await noticed(house, payment)
-        await gone_back(provider, payment, 2500)
-        (listed,) = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        assert (await platform.organizer.post(path, json={})).is_success
+        await send_payment_webhook(platform, payment)
+        await wait_for_refund(provider, payment, 2500)
+        (listed,) = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert [refund["reason"] for refund in listed["refunds"]] == ["too_late"]
 
 
 @both_rules
 async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded(rules):
     """Rules 10 assign part of the payment to the new holder even after the cancellation."""
-    async with a_shop(rules_version=rules) as (house, provider, event):
-        registration, link = await bought(house, event, seats=2)
-        payment = (await begun(house, link))["id"]
+    async with online_shop(rules_version=rules) as (platform, provider, event):
+        registration, link = await create_held_order(platform, event, seats=2)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        seat = (await house.ledger.registration(registration)).seats[1].number
-        passed = await house.organizer.post(
+        seat = (await platform.ledger.registration(registration)).seats[1].number
+        passed = await platform.organizer.post(
             f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat}
         )
         assert passed.is_success, passed.text
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel", json={})).is_success
-        await noticed(house, payment)
-        await gone_back(provider, payment, 5000)
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel", json={})).is_success
+        await send_payment_webhook(platform, payment)
+        await wait_for_refund(provider, payment, 5000)
 
 
 @pytest.mark.parametrize("updates", [False, True])
 @both_rules
 async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates):
-    async with a_purchase(rules, series=True) as ada:
-        await ada.refund_seat()
+    async with paid_purchase(rules, series=True) as ada:
+        await ada.refund_ticket()
         await ada.fail()
         await ada.rebook()
         if updates:
-            await ada.house.adopt_newest_rules()
-        await ada.checked()
-        assert (ada.page.refunded_minor, await ada.listed()) == (0, [4000])
-        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
-        await ada.checked()
-        assert (ada.page.refunded_minor, await ada.listed()) == (0, [])
+            await ada.platform.adopt_newest_rules()
+        await ada.wait_for_worker()
+        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [4000])
+        await ada.platform.organizer.post(
+            f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
+        )
+        await ada.wait_for_worker()
+        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [])
 
 
 @both_rules
 async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules):
     """If the new registration is cancelled too, a new refund is sent."""
-    async with a_purchase(rules, seats=1, series=True) as ada:
-        await ada.house.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
+    async with paid_purchase(rules, seats=1, series=True) as ada:
+        await ada.platform.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
         await ada.post("money-returns", {})
-        await refund_is(ada.house, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
+        await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
         await ada.fail()
         new = (await ada.rebook())["registration"]
-        await ada.checked()
-        assert (await ada.balance(new), await ada.listed(), ada.page.refunded_minor) == ((4000, 0), [], 0)
-        await give_back(ada.house, ada.house.signer.link(new, 1))
-        await gone_back(ada.provider, ada.payment, 4000)
+        await ada.wait_for_worker()
+        assert (await ada.balance(new), await ada.owed_amounts(), ada.page.refunded_minor) == (
+            (4000, 0),
+            [],
+            0,
+        )
+        await cancel_as_attendee(ada.platform, ada.platform.signer.link(new, 1))
+        await wait_for_refund(ada.provider, ada.payment, 4000)
 
 
 async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
     """Ada paid for the tickets and a meal; Bo pays for a second meal, rebooks, and cancels his."""
-    async with a_purchase(NEWEST_RULES, series=True) as ada:
-        house, provider = ada.house, ada.provider
+    async with paid_purchase(NEWEST_RULES, series=True) as ada:
+        platform, provider = ada.platform, ada.provider
 
         async def buy_meal(link, seat):
             await ada.post("addons", {"seat": seat, "category": "meal"}, link)
-            payment = (await begun(house, link))["id"]
+            payment = (await start_online_payment(platform, link))["id"]
             provider.pay(payment)
-            await house.public.get(f"/r/{link}/paid")
+            await platform.public.get(f"/r/{link}/paid")
             return payment
 
         adas_meal = await buy_meal(ada.link, 1)
         await ada.post("transfer", BO)
-        link = house.signer.link(ada.registration, 2)
+        link = platform.signer.link(ada.registration, 2)
         bos_meal = await buy_meal(link, 2)
-        new = await house.ledger.registration((await ada.rebook(link))["registration"])
+        new = await platform.ledger.registration((await ada.rebook(link))["registration"])
         (meal,) = [seat for seat in new.seats if seat.addon and seat.addon.ticket == new.tickets()[1].number]
-        await give_back(house, house.signer.link(new.id, new.holder), meal.number)
-        await gone_back(provider, bos_meal, 1500)
+        await cancel_as_attendee(platform, platform.signer.link(new.id, new.holder), meal.number)
+        await wait_for_refund(provider, bos_meal, 1500)
         assert (ada.page.refunded_minor, provider.page_of(adas_meal).refunded_minor) == (0, 0)
 
 
 async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer():
     """Once the checkout is closed, the ledger no longer records who started it."""
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
-        payment, payments = (await begun(house, link))["id"], house.service.features.online_payments
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment, payments = (
+            (await start_online_payment(platform, link))["id"],
+            platform.service.features.online_payments,
+        )
         provider.pay(payment)
         record = await payments.records.get("acme", payment)
         await payments.purchases.submit(record, ClosePayment(registration, payment), "closed")
-        assert (await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)).is_success
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
+        ).is_success
         await payments.advance(record)
-        account = (await house.ledger.registration(registration)).account
+        account = (await platform.ledger.registration(registration)).account
         assert [paid.payer for paid in account.payments] == [account.buyers[0].order]
 
 
 async def test_a_new_holder_does_not_continue_the_previous_holders_checkout():
     """The checkout has Ada's e-mail address, and its payment would count as hers."""
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
-        ada_checkout = await begun(house, link)
-        assert (await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)).is_success
-        link = house.signer.link(registration, 2)
-        assert ada_checkout["url"] not in (await house.public.get(f"/r/{link}/pay")).text
-        assert (await begun(house, link))["id"] != ada_checkout["id"]
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        ada_checkout = await start_online_payment(platform, link)
+        assert (
+            await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
+        ).is_success
+        link = platform.signer.link(registration, 2)
+        assert ada_checkout["url"] not in (await platform.public.get(f"/r/{link}/pay")).text
+        assert (await start_online_payment(platform, link))["id"] != ada_checkout["id"]
         assert not provider.pay(ada_checkout["id"])
 
 
 async def test_an_old_failure_enters_the_account_after_the_update():
     """Only the amount still owed is entered, without a mail. It does not move with a transferred ticket."""
-    async with a_purchase(10) as ada:
-        await ada.refund_seat()
+    async with paid_purchase(10) as ada:
+        await ada.refund_ticket()
         await ada.fail()
         await ada.post("payments", {"amount_minor": -1000})
         await ada.post("transfer", BO | {"seat": 1})
-        await ada.checked()
-        mails = await notices_of(ada.house)
-        await ada.house.adopt_newest_rules()
+        await ada.wait_for_worker()
+        mails = await notices_of(ada.platform)
+        await ada.platform.adopt_newest_rules()
 
         async def is_entered():
             return (RefundStatus.FAILED, 3000) in await ada.account_refunds()
 
         await eventually(is_entered)
-        await ada.checked()
-        assert (await ada.listed(), ada.page.refunded_minor) == ([3000], 0)
-        assert await notices_of(ada.house) == mails
+        await ada.wait_for_worker()
+        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([3000], 0)
+        assert await notices_of(ada.platform) == mails
 
 
 async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
     """The account records this refund under a different id."""
-    async with a_purchase(10) as ada:
-        await ada.refund_seat()
-        await ada.house.adopt_newest_rules()
+    async with paid_purchase(10) as ada:
+        await ada.refund_ticket()
+        await ada.platform.adopt_newest_rules()
         await ada.fail()
-        await ada.checked()
-        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 0)
+        await ada.wait_for_worker()
+        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 0)
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
 
 
 async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
     """Both refunds have the same payment and amount."""
-    async with a_purchase(10) as ada:
-        await ada.refund_seat()
-        await ada.house.adopt_newest_rules()
-        await give_back(ada.house, ada.link)
-        await refund_recorded(ada.house, ada.provider, ada.payment, 8000)
+    async with paid_purchase(10) as ada:
+        await ada.refund_ticket()
+        await ada.platform.adopt_newest_rules()
+        await cancel_as_attendee(ada.platform, ada.link)
+        await wait_for_recorded_refund(ada.platform, ada.provider, ada.payment, 8000)
         await ada.fail()
-        refunds = (await ada.house.ledger.registration(ada.registration)).account.refunds
+        refunds = (await ada.platform.ledger.registration(ada.registration)).account.refunds
         assert {refund.id.rpartition("-")[0]: refund.status for refund in refunds} == {
             f"{ada.payment}-1": RefundStatus.FAILED,
             f"{ada.payment}-2": RefundStatus.SENT,
@@ -416,32 +456,32 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
     async def unavailable(*_):
         raise Unavailable("the provider is down")
 
-    async with a_purchase(10) as ada:
+    async with paid_purchase(10) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", unavailable)
-            await give_back(ada.house, ada.link, 2)
+            await cancel_as_attendee(ada.platform, ada.link, 2)
 
             async def is_deducted():
                 return await ada.balance() == (4000, 0)
 
             await eventually(is_deducted)
-            await ada.house.adopt_newest_rules()
-        await ada.checked()
+            await ada.platform.adopt_newest_rules()
+        await ada.wait_for_worker()
         assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
 
 
 async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monkeypatch):
     """The commands were built for rules 10 just before the upgrade, but decided after it."""
 
-    async with a_purchase(NEWEST_RULES) as ada:
-        progress = ada.house.service.base.submitter.gateway.progress[0]
+    async with paid_purchase(NEWEST_RULES) as ada:
+        progress = ada.platform.service.base.submitter.gateway.progress[0]
         with monkeypatch.context() as patch:
             patch.setattr(progress, "rules_version", 10)
             patch.setattr(type(progress), "adopted", lambda _self, _version: None)
-            await ada.refund_seat()
+            await ada.refund_ticket()
             await ada.fail()
-        await give_back(ada.house, ada.link)
-        await gone_back(ada.provider, ada.payment, 4000)
-        await ada.checked()
-        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 4000)
+        await cancel_as_attendee(ada.platform, ada.link)
+        await wait_for_refund(ada.provider, ada.payment, 4000)
+        await ada.wait_for_worker()
+        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 4000)
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000), (RefundStatus.SENT, 4000)]

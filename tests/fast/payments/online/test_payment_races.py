@@ -1,21 +1,27 @@
 """Regression tests for race conditions in online payments, all found by the simulator."""
 
 from tests.support.clock import wall_clock
-from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+)
 from veltrix.payments.online import purchases
 
 
 async def test_checkout_is_not_opened_after_the_hold_was_released():
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
         provider.busy = 1
-        payment = await begun(house, link)
+        payment = await start_online_payment(platform, link)
         assert (payment["state"], provider.pages) == ("waiting", {})
-        released = await house.organizer.post(f"/v1/registrations/{registration}/release", json={})
+        released = await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
         assert released.status_code == 200
 
         async def closed():
-            service = house.service.features.online_payments
+            service = platform.service.features.online_payments
             record = await service.advance(await service.records.get("acme", payment["id"]))
             return record.value.stage == "closed"
 
@@ -26,62 +32,62 @@ async def test_checkout_is_not_opened_after_the_hold_was_released():
 async def test_hold_is_extended_while_the_provider_is_unavailable(monkeypatch):
     monkeypatch.setattr(purchases, "_WAITED_MS", 0)
     monkeypatch.setattr(purchases, "_EXTENDED_MS", 1)
-    async with a_shop(payment={"online": {"minutes": 5}}) as (house, provider, event):
-        registration, link = await bought(house, event)
+    async with online_shop(payment={"online": {"minutes": 5}}) as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
         provider.busy = 3
-        payment = await begun(house, link)
-        service, deadlines = house.service.features.online_payments, []
+        payment = await start_online_payment(platform, link)
+        service, deadlines = platform.service.features.online_payments, []
         for _ in range(2):
             wall_clock.advance(2)
             await service.advance(await service.records.get("acme", payment["id"]))
-            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
             deadlines.append(view["hold_deadline"])
         assert deadlines[0] < deadlines[1]
 
 
 async def test_manual_refund_racing_an_automatic_refund_does_not_refund_twice():
     """The organizer refunds one cent just as the payment for a released ticket arrives."""
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        await house.organizer.post(f"/v1/registrations/{registration}/release", json={})
-        purchases = house.service.features.online_payments.purchases
+        await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
+        purchases = platform.service.features.online_payments.purchases
         paid = purchases.paid
 
         async def paid_and_refunded(*args):
             recorded, purchases.paid = await paid(*args), paid
             body = {"payment": payment, "amount_minor": 1}
-            response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+            response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
             assert response.status_code == 200, response.text
             return recorded
 
         purchases.paid = paid_and_refunded
-        await noticed(house, payment)
+        await send_payment_webhook(platform, payment)
 
         async def is_fully_refunded():
             return provider.page_of(payment).refunded_minor == 2500
 
         await eventually(is_fully_refunded)
-        problems = await house.organizer.get(f"/v1/events/{event}/online-payment-problems")
+        problems = await platform.organizer.get(f"/v1/events/{event}/online-payment-problems")
         assert problems.json()["items"] == []
 
 
 async def test_no_worker_claims_a_refund_that_a_request_is_sending():
     """Otherwise the response would lack the refund's result."""
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
-        payment = (await begun(house, link))["id"]
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        await house.public.get(f"/r/{link}/paid")
+        await platform.public.get(f"/r/{link}/paid")
         refund = provider.refund
 
         async def refund_after_a_round(*args):
             provider.refund = refund
-            await house.service.features.online_payments.work.run_round()
+            await platform.service.features.online_payments.work.run_round()
             return await refund(*args)
 
         provider.refund = refund_after_a_round
         body = {"payment": payment, "amount_minor": 500}
-        response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+        response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
         assert [item["state"] for item in response.json()["refunds"]] == ["on_its_way"]

@@ -8,8 +8,14 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.support.outages import a_simulated_house, in_simulated_time
-from tests.support.payments.shop import TERMS, begun, bought, noticed, status
+from tests.support.outages import in_simulated_time, simulated_platform
+from tests.support.payments.shop import (
+    TERMS,
+    create_held_order,
+    send_payment_webhook,
+    start_online_payment,
+    status,
+)
 from veltrix.domain import limits
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -24,9 +30,9 @@ class Purchase:
     `crash_at` is the index of that write and whether it is stored before the crash.
     """
 
-    def __init__(self, house, provider, link, crash_at):
-        self.house, self.provider, self.link, self.crash_at = house, provider, link, crash_at
-        self.payments = house.service.features.online_payments
+    def __init__(self, platform, provider, link, crash_at):
+        self.platform, self.provider, self.link, self.crash_at = platform, provider, link, crash_at
+        self.payments = platform.service.features.online_payments
         self.stages, self.crashed, self.request = [], asyncio.Event(), None
         records = self.payments.records
         add, change = records.add, records.change
@@ -56,21 +62,25 @@ class Purchase:
 
     async def send(self, request, *arguments):
         """Send a request and retry it after a crash, as buyers and providers do."""
-        self.request = asyncio.create_task(request(self.house, *arguments))
+        self.request = asyncio.create_task(request(self.platform, *arguments))
         await asyncio.wait([self.request])
-        return await request(self.house, *arguments) if self.request.cancelled() else self.request.result()
+        return await request(self.platform, *arguments) if self.request.cancelled() else self.request.result()
 
 
 @asynccontextmanager
-async def a_purchase(crash_at=None):
+async def running_purchase(crash_at=None):
     provider = SimulatedProvider()
-    async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        registration, link = await bought(house, await house.open_event(**TERMS | REFUNDABLE))
-        purchase = Purchase(house, provider, link, crash_at)
+    async with simulated_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        registration, link = await create_held_order(
+            platform, await platform.open_event(**TERMS | REFUNDABLE)
+        )
+        purchase = Purchase(platform, provider, link, crash_at)
         restart = asyncio.create_task(purchase.restart_after_crash())
         try:
-            payment = (await purchase.send(begun, link))["id"]
+            payment = (await purchase.send(start_online_payment, link))["id"]
             provider.pay(payment)
             yield purchase, registration, payment
         finally:
@@ -81,10 +91,10 @@ async def a_purchase(crash_at=None):
 @in_simulated_time
 async def test_an_ordinary_payment_is_written_four_times():
     """The next work is the poll for lost webhooks, one to two days later."""
-    async with a_purchase() as (purchase, registration, payment):
-        await purchase.send(noticed, payment)
+    async with running_purchase() as (purchase, registration, payment):
+        await purchase.send(send_payment_webhook, payment)
         await asyncio.sleep(5)
-        assert await status(purchase.house, registration) == "confirmed"
+        assert await status(purchase.platform, registration) == "confirmed"
         assert purchase.stages == STAGES
         record = await purchase.payments.records.get("acme", payment)
         assert 1 <= (record.document.due_ms - record.value.paid_ms) / limits.DAY_MS <= 2
@@ -94,11 +104,11 @@ async def test_an_ordinary_payment_is_written_four_times():
 @pytest.mark.parametrize("number", range(len(STAGES)))
 @in_simulated_time
 async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
-    async with a_purchase((number, is_stored)) as (purchase, registration, payment):
-        await purchase.send(noticed, payment)
+    async with running_purchase((number, is_stored)) as (purchase, registration, payment):
+        await purchase.send(send_payment_webhook, payment)
         await asyncio.sleep(limits.WORK_LEASE_S + 5)
         assert purchase.crashed.is_set()
-        order = await purchase.house.service.base.ports.queries.registration(registration)
+        order = await purchase.platform.service.base.ports.queries.registration(registration)
         assert order.status == "confirmed"
         assert [received.arrived_minor for received in order.account.payments] == [2500]
         assert len(purchase.provider.pages) == 1
@@ -111,11 +121,11 @@ async def test_money_that_became_owed_during_a_crash_is_refunded():
 
     The wake-up by the cancellation is lost too.
     """
-    async with a_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
-        await purchase.send(noticed, payment)
+    async with running_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
+        await purchase.send(send_payment_webhook, payment)
         await purchase.crashed.wait()
         purchase.payments.due_now = lambda *_: asyncio.sleep(0)
-        cancelled = await purchase.house.public.post(f"/v1/registrations/{purchase.link}/cancel")
+        cancelled = await purchase.platform.public.post(f"/v1/registrations/{purchase.link}/cancel")
         assert cancelled.status_code == 200, cancelled.text
         await asyncio.sleep(limits.WORK_LEASE_S + 10)
         assert purchase.provider.page_of(payment).refunded_minor == 2500

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import restorable_shop
 from veltrix.payments.online.problems import PaymentProblemIndex
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
@@ -73,7 +73,7 @@ def delay_first_call(patch, owner, name, applies=lambda *_: True):
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
 @in_simulated_time
 async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         hang_before_indexing(monkeypatch)
         ada = await buy_and_cancel_without_balance(shop)
         await shop.stop()
@@ -86,7 +86,7 @@ async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
 @in_simulated_time
 async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypatch):
     """The request finishes last, holding a payment record from before the provider received the refund."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await buy_and_cancel_without_balance(shop)
         await fail_last_refund(shop, ada)
         delayed = delay_first_call(monkeypatch, OnlineRefundProcessor, "_order")
@@ -102,7 +102,7 @@ async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypat
 @in_simulated_time
 async def test_a_retry_that_fails_before_its_request_ends_stays_listed_as_owed(owner, method, monkeypatch):
     """The request is slow before it stores the payment, or while it writes the indexes."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await buy_and_cancel_without_balance(shop)
         await fail_last_refund(shop, ada)
         delayed = delay_first_call(monkeypatch, owner, method, lambda *_: len(shop.refunds(ada)) == 2)

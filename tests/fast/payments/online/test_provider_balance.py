@@ -12,9 +12,9 @@ from decimal import Decimal
 import pytest
 
 from tests.payment_doubles import mollie
-from tests.support.house import notices_of, strong_key
-from tests.support.outages import in_simulated_time, let_pass, stalled_kinds
-from tests.support.payments.restores import EVENT, RECORDS, a_restored_shop
+from tests.support.outages import advance_hours, in_simulated_time, stalled_kinds
+from tests.support.payments.restores import EVENT, RECORDS, restorable_shop
+from tests.support.platform import notices_of, strong_key
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE
 from veltrix.domain.mail.kinds import NoticeKind
@@ -47,11 +47,11 @@ async def sending_and_sent(shop, buyer):
 
 
 async def refund_mails(shop):
-    return (await notices_of(shop.house))[NoticeKind.REFUNDED]
+    return (await notices_of(shop.platform))[NoticeKind.REFUNDED]
 
 
 async def page_of(shop, buyer):
-    return (await shop.house.public.get(f"/r/{buyer.link}")).text
+    return (await shop.platform.public.get(f"/r/{buyer.link}")).text
 
 
 async def payout_parts(shop):
@@ -66,23 +66,23 @@ async def settle_in_euros(shop, currency, price_minor, rate):
     shop.double.account_currency, shop.double.exchange_rate = "EUR", Decimal(rate)
     price = {"amount_minor": price_minor, "currency": currency}
     terms = EVENT | {"slug": "abroad", "categories": [{"key": "std", "price": price}]}
-    shop.event = await shop.house.open_event(**terms)
+    shop.event = await shop.platform.open_event(**terms)
     if shop.provider == "mollie":
         account = {"provider": "mollie", "secret": shop.secret, "books_secret": mollie.BOOKS_KEY}
-        assert (await shop.house.organizer.put("/v1/payment-account", json=account)).is_success
+        assert (await shop.platform.organizer.put("/v1/payment-account", json=account)).is_success
 
 
 @PROVIDERS
 @in_simulated_time
 async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(provider):
     """Meanwhile the console shows how much to top up, and the operator gets no alert."""
-    async with a_restored_shop(provider) as shop:
-        ada, bo, house = await shop.buy("Ada"), await shop.buy("Bo"), shop.house
+    async with restorable_shop(provider) as shop:
+        ada, bo, platform = await shop.buy("Ada"), await shop.buy("Bo"), shop.platform
         shop.double.has_balance = False
         await shop.post(f"/v1/events/{shop.event}/cancel")
         for buyer in (ada, bo):
             await shop.post(f"/v1/registrations/{buyer.id}/money-returns")
-        await let_pass(hours=20 * 24)
+        await advance_hours(hours=20 * 24)
         assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((2500, 0), 0)
         page = await page_of(shop, ada)
         assert "was refunded" not in page and "10 days" not in page
@@ -90,14 +90,14 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
         assert (refund["state"], refund["awaits_balance"]) == ("requested", True)
         sums = await books(shop)
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (0, 5000)
-        file = await house.organizer.get(f"/v1/events/{shop.event}/payment-books/file?format=csv")
+        file = await platform.organizer.get(f"/v1/events/{shop.event}/payment-books/file?format=csv")
         assert sum(int(row["amount_minor"]) for row in csv.DictReader(io.StringIO(file.text))) == 5000
         assert "top up your balance at the payment provider by €50 (" in await shop.console()
         assert "€25 waits until you top up" in await shop.console("/payments/online")
         person = await shop.console(f"/people/{ada.id}")
         assert "€25 waits until you top up" in person and "Refund online payment" not in person
-        (check,) = await examine_documents(house.documents, house.signer, house.clock)
-        assert (check.state, await stalled_kinds(house), await shop.differences()) == (State.OK, set(), [])
+        (check,) = await examine_documents(platform.documents, platform.signer, platform.clock)
+        assert (check.state, await stalled_kinds(platform), await shop.differences()) == (State.OK, set(), [])
 
         shop.double.top_up()
         await shop.settle()
@@ -111,24 +111,24 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
 @in_simulated_time
 async def test_a_waiting_refund_that_fails_is_owed_again(provider):
     """Polling detects the failure within days, even after weeks of waiting."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
-        await let_pass(hours=45 * 24)
+        await advance_hours(hours=45 * 24)
         shop.double.fail_queued_refunds()
         await skip_days(4)
         (problem,) = (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"]
         assert [(refund["owed"], refund["amount_minor"]) for refund in problem["refunds"]] == [(True, 2000)]
         assert (await sending_and_sent(shop, ada), await waiting(shop)) == ((0, 0), [])
-        assert len(await unresolved_refunds(shop.house.documents, shop.clock.now_ms())) == 1
+        assert len(await unresolved_refunds(shop.platform.documents, shop.clock.now_ms())) == 1
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 @in_simulated_time
 async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
     """The payer must not get the money twice. Other refunds are still sent."""
-    async with a_restored_shop("mollie", rules_version) as shop:
+    async with restorable_shop("mollie", rules_version) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.has_balance = False
         for buyer in (ada, bo):
@@ -145,7 +145,7 @@ async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
 @in_simulated_time
 async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe():
     """If the refund fails, the payer is not promised the money in another way."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
@@ -156,19 +156,19 @@ async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe
         assert "top up your balance" not in overview
         shop.double.fail_queued_refunds()
         await shop.settle()
-        assert (await waiting(shop), (await notices_of(shop.house))[NoticeKind.REFUND_FAILED]) == ([], 0)
+        assert (await waiting(shop), (await notices_of(shop.platform))[NoticeKind.REFUND_FAILED]) == ([], 0)
 
 
 @PROVIDERS
 @in_simulated_time
 async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(provider):
     """Each refund is resent only once, and the disputed payment is skipped."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         buyers = [await shop.buy(name) for name in ("Ada", "Bo", "Cleo")]
         shop.double.has_balance = False
         for buyer in buyers:
             await shop.cancel(buyer)
-        await let_pass(hours=2)
+        await advance_hours(hours=2)
         shop.double.fail_queued_refunds()
         shop.double.dispute(buyers[2].page)
         shop.double.top_up()
@@ -177,10 +177,10 @@ async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(p
             path, order = f"/v1/events/{shop.event}/actions", {"action": "return_money"}
             people = {"people": {"payment": "refund_owed"}}
             headers = {"idempotency-key": strong_key()}
-            job = (await shop.house.organizer.post(path, json=order | people, headers=headers)).json()
+            job = (await shop.platform.organizer.post(path, json=order | people, headers=headers)).json()
             await shop.settle()
             assert (await shop.get(f"/v1/jobs/{job['id']}"))["total"] == total
-            await shop.house.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
+            await shop.platform.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
             await shop.settle()
             assert [await shop.reported_refunds(buyer) for buyer in buyers] == [[2000], [2000], []]
 
@@ -188,7 +188,7 @@ async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(p
 @in_simulated_time
 async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dispute():
     """Mollie accepts a second refund of the same amount only after an hour."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(ada)
@@ -196,24 +196,24 @@ async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dis
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (2000, 2000)
         shop.double.dispute(ada.page)
         await shop.settle()
-        await let_pass(hours=2)
+        await advance_hours(hours=2)
         assert shop.refunds(ada) == [2000]
 
 
 @in_simulated_time
 async def test_former_provider_keeps_its_own_waiting_total_and_is_reconciled():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
         former, double = shop.double, mollie.MollieDouble(listening=False, now_s=shop.clock.now_s)
         adapter = Mollie(double.url)
         adapter._http._transport.send = double.send
-        shop.house.service.features.online_payments.accounts.providers["mollie"] = adapter
-        assert (await shop.house.organizer.put("/v1/payment-account", json=double.account)).is_success
+        shop.platform.service.features.online_payments.accounts.providers["mollie"] = adapter
+        assert (await shop.platform.organizer.put("/v1/payment-account", json=double.account)).is_success
         bo = await shop.check_out(await shop.order("Bo"))
         double.has_balance = not double.pay(bo.page)
-        await let_pass(hours=1)
+        await advance_hours(hours=1)
         await shop.cancel(bo)
         overview = await shop.console()
         assert "by €20 (Stripe)" in overview and "by €20 (Mollie)" in overview
@@ -223,7 +223,7 @@ async def test_former_provider_keeps_its_own_waiting_total_and_is_reconciled():
 
 @in_simulated_time
 async def test_goodwill_refund_in_the_dashboard_can_leave_the_ticket_valid():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
@@ -237,12 +237,12 @@ async def test_goodwill_refund_in_the_dashboard_can_leave_the_ticket_valid():
 @in_simulated_time
 async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
     """Rules 10 deduct a refund when it begins. It must not be repeated after the upgrade."""
-    async with a_restored_shop(rules_version=10) as shop:
+    async with restorable_shop(rules_version=10) as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
         assert await waiting(shop) == [2000]
-        await shop.house.adopt_newest_rules()
+        await shop.platform.adopt_newest_rules()
         shop.double.top_up()
         await shop.settle()
         assert (await waiting(shop), shop.refunds(ada), await refund_mails(shop)) == ([], [2000], 1)
@@ -252,7 +252,7 @@ async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
 @in_simulated_time
 async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
     """Stripe's webhooks for a dashboard refund do not carry a Veltrix id."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         backup = await shop.back_up()
         shop.double.has_balance = False
@@ -270,17 +270,17 @@ async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
 @in_simulated_time
 async def test_the_refund_of_an_unknown_payment_may_wait_for_balance():
     """The refund is not booked until the provider sends it."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup = await shop.back_up()
         gus = await shop.buy("Gus")
         await shop.restore(backup)
         await shop.start()
         shop.double.has_balance = False
         item = await shop.settle_item((await shop.unaccounted())[0], "refund")
-        await let_pass(hours=25)
+        await advance_hours(hours=25)
         assert (item["state"], item["amount_minor"], await waiting(shop)) == ("refunding", 2500, [2500])
         shop.double.top_up()
-        await let_pass(hours=25)
+        await advance_hours(hours=25)
         assert (shop.refunds(gus), await shop.unaccounted(), await waiting(shop)) == ([2500], [], [])
 
 
@@ -292,8 +292,8 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
 
     These tickets are then cancelled.
     """
-    async with a_restored_shop(provider) as shop:
-        shop.event = await shop.house.open_event(**EVENT | FULL_REFUND | {"slug": "promised"})
+    async with restorable_shop(provider) as shop:
+        shop.event = await shop.platform.open_event(**EVENT | FULL_REFUND | {"slug": "promised"})
         ada, bo = await shop.buy("Ada", 2), await shop.buy("Bo", 2)
         shop.double.refund_in_dashboard(ada.page, 2500)
         shop.double.refund_in_dashboard(bo.page, 5000)
@@ -316,7 +316,7 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
 @PROVIDERS
 @in_simulated_time
 async def test_a_dashboard_refund_that_fails_is_noticed_by_its_webhook(provider):
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
@@ -329,7 +329,7 @@ async def test_a_dashboard_refund_that_fails_is_noticed_by_its_webhook(provider)
 @in_simulated_time
 async def test_a_payout_is_in_its_own_currency_and_an_event_in_that_of_its_tickets(provider):
     """CZK 6,250 are €250. A refund in the dashboard belongs to its event too."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         await settle_in_euros(shop, "CZK", 625_000, "0.04")
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.refund_in_dashboard(ada.page, 125_000)
@@ -346,7 +346,7 @@ async def test_a_payout_is_in_its_own_currency_and_an_event_in_that_of_its_ticke
 @in_simulated_time
 async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
     """Fewer euros come back than were taken, because the rate has changed."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await settle_in_euros(shop, "CHF", 2500, "1.08")
         ada = await shop.buy("Ada")
         shop.double.dispute(ada.page)
@@ -367,7 +367,7 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
 @in_simulated_time
 async def test_charged_back_amount_is_not_listed_as_a_refund_to_make(provider):
     """Bo's refund failed for another reason, and still counts."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.dispute(ada.page)
         await shop.settle()
@@ -389,7 +389,7 @@ async def test_charged_back_amount_is_not_listed_as_a_refund_to_make(provider):
 @in_simulated_time
 async def test_dispute_mentions_a_waiting_refund_once_it_is_sent():
     """Stripe cannot stop a refund that waits for balance."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
@@ -405,11 +405,11 @@ async def test_dispute_mentions_a_waiting_refund_once_it_is_sent():
 @in_simulated_time
 async def test_manual_stripe_payout_is_shown_without_a_breakdown():
     """Stripe itemizes only automatic payouts, so the page must not blame the API key."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.buy("Ada")
         payout = shop.double.pay_out("EUR", automatic=False)
         assert await payout_parts(shop) == ({}, payout.amount)
-        file = await shop.house.organizer.get(f"/v1/payouts/{payout.id}/file?format=csv")
+        file = await shop.platform.organizer.get(f"/v1/payouts/{payout.id}/file?format=csv")
         assert len(file.text.splitlines()) == 1
         page = await shop.console(f"/../../payment-account/payouts/{payout.id}")
         assert "only for automatic payouts" in page and "API key" not in page
@@ -419,7 +419,7 @@ async def test_manual_stripe_payout_is_shown_without_a_breakdown():
 @in_simulated_time
 async def test_polling_of_old_payments_backs_off(provider):
     """Stripe allows 10,000 reads in a month without sales. The account's statement takes four a day."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         buyers = [await shop.buy(name) for name in ("Ada", "Bo", "Cleo")]
         shop.double.asked.clear()
         reads_by_month = []
@@ -440,7 +440,7 @@ async def test_polling_of_old_payments_backs_off(provider):
 @in_simulated_time
 async def test_a_dispute_is_found_without_its_webhook(provider):
     """The next poll comes at the latest when the payment's age has tripled."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         await skip_days(20)
         shop.double.dispute(ada.page)

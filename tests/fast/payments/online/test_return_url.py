@@ -4,13 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import strong_key
-from tests.support.payments.shop import a_shop, begun, bought, came, eventually, noticed
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    wait_for_status,
+)
+from tests.support.platform import strong_key
 
 SHOP = "https://shop.example.org/orders?id=7#top"
 
 
-async def begin(client, ref, url=SHOP):
+async def begin_payment(client, ref, url=SHOP):
     return await client.post(
         f"/v1/registrations/{ref}/online-payments",
         json={"return_url": url},
@@ -20,25 +27,25 @@ async def begin(client, ref, url=SHOP):
 
 @pytest.mark.parametrize("result", ["paid", "unpaid"])
 async def test_buyer_is_redirected_to_the_shop_with_only_the_result(result):
-    async with a_shop() as (house, provider, event):
-        registration, link = await bought(house, event)
-        payment = (await begin(house.organizer, registration)).json()["id"]
+    async with online_shop() as (platform, provider, event):
+        registration, link = await create_held_order(platform, event)
+        payment = (await begin_payment(platform.organizer, registration)).json()["id"]
         return_path = provider.page_of(payment).opening.success_url
         assert f"/r/{link}/paid" in return_path
         if result == "paid":
             provider.pay(payment)
-            await noticed(house, payment)
-            await came(house, registration, "confirmed")
-        response = await house.public.get(return_path)
+            await send_payment_webhook(platform, payment)
+            await wait_for_status(platform, registration, "confirmed")
+        response = await platform.public.get(return_path)
         assert response.headers["location"] == f"https://shop.example.org/orders?id=7&result={result}#top"
         assert response.headers["referrer-policy"] == "no-referrer"
 
 
 async def test_a_link_returns_only_to_a_website_of_the_organizer():
     """Otherwise any buyer could use the platform as an open redirect."""
-    async with a_shop() as (house, provider, event):
-        _, link = await bought(house, event)
-        await house.organizer.put("/v1/website", json={"sites": ["https://shop.example.org"]})
+    async with online_shop() as (platform, provider, event):
+        _, link = await create_held_order(platform, event)
+        await platform.organizer.put("/v1/website", json={"sites": ["https://shop.example.org"]})
         for url in (
             "https://other.example/",
             "http://shop.example.org/",
@@ -48,46 +55,48 @@ async def test_a_link_returns_only_to_a_website_of_the_organizer():
             "https://shop.example.org/\r\nSet-Cookie: a=b",
             "//other.example",
         ):
-            refused = await begin(house.public, link, url)
+            refused = await begin_payment(platform.public, link, url)
             assert (refused.status_code, refused.json()["errors"][0]["field"]) == (422, "/return_url"), url
-        payment = (await begun(house, link))["id"]
-        assert (await begin(house.public, link)).json()["id"] == payment
-        response = await house.public.get(provider.page_of(payment).opening.cancel_url)
+        payment = (await start_online_payment(platform, link))["id"]
+        assert (await begin_payment(platform.public, link)).json()["id"] == payment
+        response = await platform.public.get(provider.page_of(payment).opening.cancel_url)
         assert response.headers["location"].startswith("https://shop.example.org/")
-        _, other = await bought(house, event, "Bo")
-        response = await house.public.get(f"/r/{other}/paid?payment={payment}")
+        _, other = await create_held_order(platform, event, "Bo")
+        response = await platform.public.get(f"/r/{other}/paid?payment={payment}")
         assert response.headers["location"].startswith(f"/r/{other}")
 
 
 @pytest.mark.parametrize(("action", "result"), [("pay", "paid"), ("back", "unpaid")])
 async def test_test_mode_checkout_returns_to_the_shop(action, result):
     """A `form-action` policy would block the form's redirect to the shop."""
-    async with a_shop() as (house, _, event):
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        registration, _ = await bought(house, event)
-        url = (await begin(house.organizer, registration, "https://shop.example.org")).json()["url"]
-        policy = (await house.public.get(url)).headers["content-security-policy"]
+    async with online_shop() as (platform, _, event):
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        registration, _ = await create_held_order(platform, event)
+        url = (await begin_payment(platform.organizer, registration, "https://shop.example.org")).json()[
+            "url"
+        ]
+        policy = (await platform.public.get(url)).headers["content-security-policy"]
         assert "default-src 'none'" in policy
         assert "form-action" not in policy
-        return_path = (await house.public.post(url, data={"do": action})).headers["location"]
-        assert (await house.public.get(return_path)).headers[
+        return_path = (await platform.public.post(url, data={"do": action})).headers["location"]
+        assert (await platform.public.get(return_path)).headers[
             "location"
         ] == f"https://shop.example.org?result={result}"
 
 
 async def test_the_result_is_paid_once_the_registration_is_confirmed():
     """The payment record can lag behind the registration."""
-    async with a_shop() as (house, provider, event):
-        registration, _ = await bought(house, event)
-        payment = (await begin(house.organizer, registration)).json()["id"]
-        records = house.service.features.online_payments.records
+    async with online_shop() as (platform, provider, event):
+        registration, _ = await create_held_order(platform, event)
+        payment = (await begin_payment(platform.organizer, registration)).json()["id"]
+        records = platform.service.features.online_payments.records
         unpaid = await records.get("acme", payment)
         return_path = provider.page_of(payment).opening.success_url
         provider.pay(payment)
-        await house.public.get(return_path)
+        await platform.public.get(return_path)
 
         async def is_set_back():
             return await records.change(await records.get("acme", payment), unpaid.value, due_ms=0)
 
         await eventually(is_set_back)
-        assert "result=paid" in (await house.public.get(return_path)).headers["location"]
+        assert "result=paid" in (await platform.public.get(return_path)).headers["location"]

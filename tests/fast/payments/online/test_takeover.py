@@ -13,16 +13,16 @@ import pytest
 
 from tests.payment_doubles import stripe
 from tests.payment_doubles.double import Fault
-from tests.support.house import EVENT as PLAIN_EVENT
-from tests.support.house import notices_of, person
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import COMPANY, SELLER, workbook_rows
-from tests.support.outages import in_simulated_time, let_pass
-from tests.support.payments.refund_files import Office
-from tests.support.payments.refunds import give_back
-from tests.support.payments.restores import EVENT, EVERYTHING, RECORDS, Buyer, a_restored_shop
+from tests.support.outages import advance_hours, in_simulated_time
+from tests.support.payments.refund_files import RefundFileClient
+from tests.support.payments.refunds import cancel_as_attendee
+from tests.support.payments.restores import EVENT, EVERYTHING, RECORDS, Buyer, restorable_shop
+from tests.support.platform import EVENT as PLAIN_EVENT
+from tests.support.platform import notices_of, person
 from tests.support.series.bookings import book, booking, paid_dates
-from tests.support.series.courses import a_course
+from tests.support.series.courses import create_course_series
 from veltrix.domain.limits import INVOICE_QUIET_S, NEWEST_RULES
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.refunds import OnlineRefundProcessor
@@ -32,7 +32,7 @@ PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 PARTS = pytest.mark.parametrize("parts", [EVERYTHING, RECORDS], ids=["everything", "records"])
 
 
-def named(report):
+def open_payment_items(report):
     """Return the kind, e-mail address and amount of each open item about a payment."""
     details = [item.details for item in report.open_items if "payment" in item.details]
     return sorted((item["kind"], item["email"], item["amount_minor"]) for item in details)
@@ -43,7 +43,7 @@ def named(report):
 )
 @in_simulated_time
 async def test_restore_records_provider_activity_since_the_backup(provider, rules_version):
-    async with a_restored_shop(provider, rules_version) as shop:
+    async with restorable_shop(provider, rules_version) as shop:
         shop.double.listed = 2
         ada, bo, eve, fay = [await shop.buy(name) for name in ("Ada", "Bo", "Eve", "Fay")]
         cleo, dan = await shop.order("Cleo"), await shop.check_out(await shop.order("Dan"))
@@ -57,7 +57,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         shop.double.dispute(fay.page)
 
         report = await shop.restore(backup)
-        assert named(report) == [
+        assert open_payment_items(report) == [
             ("refunded_ticket", "ada@example.org", 250),
             ("refunded_ticket", "bo@example.org", 2000),
             ("refunded_ticket", "eve@example.org", 2000),
@@ -67,7 +67,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         assert all(text in unknown.said for text in ("Card Holder", "€25.00", gus.page))
         assert report.counts == {"payments": 7, "payments_taken_over": 2, "refunds_taken_over": 3}
         assert (report.to_json()["verdict"], report.can_start) == ("OPEN", True)
-        assert not any("refund" in kind for kind in await notices_of(shop.house))
+        assert not any("refund" in kind for kind in await notices_of(shop.platform))
 
         await shop.start()
         balances = [await shop.balance(buyer) for buyer in (ada, bo, cleo, dan)]
@@ -87,7 +87,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
             assert (await shop.settle_item(items["unknown_payment"], "refund"))["state"] == "refunded"
         assert (shop.refunds(gus), await shop.unaccounted(), await shop.differences()) == ([2500], [], [])
         report = await shop.restore()
-        assert (named(report), report.counts["refunds_taken_over"]) == ([], 0)
+        assert (open_payment_items(report), report.counts["refunds_taken_over"]) == ([], 0)
         assert report.passed or rules_version == 10  # the pin has an item of its own
 
 
@@ -95,7 +95,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
 @in_simulated_time
 async def test_records_that_are_older_than_the_log_are_completed(rules_version):
     """A cluster's log still has every command, so nothing is booked twice or reported as open."""
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         backup = await shop.back_up()
         cleo, dan = await shop.buy("Cleo", 2), await shop.check_out(await shop.order("Dan"))
@@ -107,7 +107,7 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
         shop.reachable = True
         assert shop.double.pay(dan.page)
 
-        assert named(await shop.restore(backup, RECORDS)) == []
+        assert open_payment_items(await shop.restore(backup, RECORDS)) == []
         await shop.start()
         await shop.pay(await shop.check_out(eve))
         assert [(await shop.balance(buyer))[1] for buyer in (ada, bo, cleo, dan, eve)] == [
@@ -127,7 +127,7 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
 @in_simulated_time
 async def test_a_refund_that_only_the_log_knows_is_sent(provider):
     """The refund's money was reserved, but the provider had not yet accepted the request."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         backup = await shop.back_up()
         shop.double.faults.extend([Fault.BUSY] * 100)
@@ -142,7 +142,7 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
 @in_simulated_time
 async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds(rules_version):
     """If the organizer unknowingly repeats a lost refund, it is not sent and is reported as a problem."""
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         ada, bo, cleo = await shop.buy("Ada"), await shop.buy("Bo"), await shop.order("Cleo")
         backup = await shop.back_up()
         await shop.cancel(ada)
@@ -161,7 +161,7 @@ async def test_reconciliation_waits_for_an_unreachable_provider_without_double_r
         await shop.start()
         await shop.cancel(ada)
         await shop.refund(bo, 1000)
-        await let_pass(hours=3)
+        await advance_hours(hours=3)
         shop.reachable = True
         await shop.settle()
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2000], [1000])
@@ -179,7 +179,7 @@ async def test_reconciliation_waits_for_an_unreachable_provider_without_double_r
 @in_simulated_time
 async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
     """If a new checkout with the same id is paid too, the duplicate payment is refunded."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada, bo = await shop.order("Ada"), await shop.order("Bo")
         backup = await shop.back_up()
         await shop.check_out(ada)
@@ -192,7 +192,7 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
         again = await shop.pay(await shop.check_out(Buyer(bo.id, bo.link)))
         assert (again.payment, again.page != bo.page) == (bo.payment, True)
         await shop.pay(bo)
-        await let_pass(hours=1)
+        await advance_hours(hours=1)
         assert sorted([shop.refunds(bo), shop.refunds(again)]) == [[], [2500]]
         assert (await shop.balance(bo), await shop.differences()) == (("confirmed", 2500), [])
 
@@ -201,11 +201,11 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
 @in_simulated_time
 async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_version):
     """Money that arrives after the expiry is treated as a late payment."""
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         ada = await shop.order("Ada")
-        response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
+        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
-        dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+        dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         backup = await shop.back_up()
         await shop.check_out(ada)
         await shop.check_out(dates[0])
@@ -221,7 +221,7 @@ async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_versio
 @in_simulated_time
 async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s):
     """The buyer pays at the last moment, and no webhook arrives."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.order("Ada")
         ends_s = shop.clock.now_s() + 30 * 60
         backup = await shop.back_up()
@@ -242,10 +242,10 @@ async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s)
 @PROVIDERS
 @in_simulated_time
 async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
-    async with a_restored_shop(provider) as shop:
-        response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
+    async with restorable_shop(provider) as shop:
+        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
-        dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+        dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         backup = await shop.back_up()
         await shop.pay(await shop.check_out(dates[0]))
         assert (await shop.restore(backup, parts)).passed
@@ -255,16 +255,18 @@ async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
 
 async def paid_booking(shop, **overrides):
     """Return three dates paid with one payment, each refundable by 2000 minor units."""
-    events = await paid_dates(shop.house, [5] * 3, refund_steps=EVENT["refund_steps"])
-    links = [date["link"] for date in (await book(shop.house, booking(events, **overrides))).json()["dates"]]
-    dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+    events = await paid_dates(shop.platform, [5] * 3, refund_steps=EVENT["refund_steps"])
+    links = [
+        date["link"] for date in (await book(shop.platform, booking(events, **overrides))).json()["dates"]
+    ]
+    dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
     await shop.pay(await shop.check_out(dates[0]))
     return dates
 
 
 async def cancel_together(shop, dates):
     for date in dates:
-        assert (await give_back(shop.house, date.link)).status_code == 200
+        assert (await cancel_as_attendee(shop.platform, date.link)).status_code == 200
     await shop.settle()
 
 
@@ -272,7 +274,7 @@ async def cancel_together(shop, dates):
 @in_simulated_time
 async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recorded, monkeypatch):
     """`recorded` is how many of the refund's three parts were recorded as sent before the restore."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         dates = await paid_booking(shop)
         backup, record_result = await shop.back_up(), OnlineRefundProcessor._record_result
 
@@ -283,7 +285,7 @@ async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recor
         with monkeypatch.context() as patch:
             patch.setattr(OnlineRefundProcessor, "_record_result", record_some)
             await cancel_together(shop, dates)
-            assert named(await shop.restore(backup, RECORDS)) == []
+            assert open_payment_items(await shop.restore(backup, RECORDS)) == []
         await shop.start()
         assert shop.refunds(dates[0]) == [6000]
         assert [await shop.balance(date) for date in dates] == [("cancelled", 500)] * 3
@@ -295,7 +297,7 @@ async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recor
 
 @in_simulated_time
 async def test_a_refund_of_several_dates_is_not_repeated_after_a_restore():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         dates = await paid_booking(shop)
         backup = await shop.back_up()
         await cancel_together(shop, dates)
@@ -309,7 +311,7 @@ async def test_a_refund_of_several_dates_is_not_repeated_after_a_restore():
 @in_simulated_time
 async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refunded(rules_version, rest):
     """Under rules 10, each date is refunded separately, as in release 0.7.0."""
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         dates = await paid_booking(shop)
         shop.double.refund_in_dashboard(dates[0].page, 1000)
         await shop.settle()
@@ -320,24 +322,24 @@ async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refun
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
     """Without the correction, the invoice would demand the refunded amount again."""
-    async with a_restored_shop() as shop:
-        await shop.house.organizer.put("/v1/invoice-details", json=SELLER)
+    async with restorable_shop() as shop:
+        await shop.platform.organizer.put("/v1/invoice-details", json=SELLER)
         dates = await paid_booking(shop, invoice=COMPANY)
-        await let_pass(INVOICE_QUIET_S + 10)
-        assert await invoices(shop.house, dates[0].id) == [(False, 7500)]
+        await advance_hours(INVOICE_QUIET_S + 10)
+        assert await invoices(shop.platform, dates[0].id) == [(False, 7500)]
         shop.double.refund_in_dashboard(dates[0].page, 3000)
         await shop.settle()
-        await let_pass(INVOICE_QUIET_S + 10)
+        await advance_hours(INVOICE_QUIET_S + 10)
         assert sum([(await shop.balance(date))[1] for date in dates]) == 4500
-        assert await invoices(shop.house, dates[0].id) == [(False, 7500), (True, 7500), (False, 4500)]
+        assert await invoices(shop.platform, dates[0].id) == [(False, 7500), (True, 7500), (False, 4500)]
 
 
 @in_simulated_time
 async def test_a_payment_is_divided_if_the_backup_has_the_checkout_of_only_one_date(monkeypatch):
-    async with a_restored_shop() as shop:
-        response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
+    async with restorable_shop() as shop:
+        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
-        dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+        dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         open_checkout = Purchases._open
 
         async def open_first(self, record, registration, name):
@@ -359,22 +361,24 @@ async def test_a_payment_is_divided_if_the_backup_has_the_checkout_of_only_one_d
 @in_simulated_time
 async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned():
     """A fully refunded payment is no open item. Assigning a payment also assigns its refunds."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup = await shop.back_up()
         gus, hal = await shop.buy("Gus", 2), await shop.buy("Hal")
         await shop.refund(gus, 2500)
         await shop.refund(hal, 2500)
-        assert named(await shop.restore(backup)) == [("unknown_payment", "gus@example.org", 2500)]
+        assert open_payment_items(await shop.restore(backup)) == [
+            ("unknown_payment", "gus@example.org", 2500)
+        ]
         await shop.start()
         (item,), new_order = await shop.unaccounted(), await shop.order("Gus")
         path = f"/v1/unaccounted-payments/{item['id']}/settle"
-        refused = await shop.house.organizer.post(path, json={"action": "assign", "registration": "reg_0"})
+        refused = await shop.platform.organizer.post(path, json={"action": "assign", "registration": "reg_0"})
         assert refused.status_code == 404
         assert (await shop.settle_item(item, "assign", registration=new_order.id))["state"] == "assigned"
-        assert (await shop.house.organizer.post(path, json={"action": "refund"})).is_client_error
+        assert (await shop.platform.organizer.post(path, json={"action": "refund"})).is_client_error
         await shop.settle()
         assert (await shop.balance(new_order), shop.refunds(gus)) == (("confirmed", 2500), [2500])
-        _, money, *_, unaccounted = (await workbook_rows(shop.house, "2031-03"))[:6]
+        _, money, *_, unaccounted = (await workbook_rows(shop.platform, "2031-03"))[:6]
         assert sorted(row[-1] for row in money) == [-25, 50]
         assert sorted(row[-1] for row in unaccounted) == [-25, -25, -25, 25, 50]
         assert {row[2][:3] for row in unaccounted} == {"pi_"}
@@ -385,7 +389,7 @@ async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned
 @in_simulated_time
 async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
     """The refund is sent once despite a lost response. If it fails, the item is reopened."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         backup = await shop.back_up()
         gus = await shop.buy("Gus")
         await shop.restore(backup)
@@ -395,7 +399,7 @@ async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
         await shop.settle()
         assert (shop.refunds(gus), await shop.unaccounted()) == ([2500], [])
         shop.double.settle_refund(shop.double.payments[gus.page].refunds[0].id, "failed")
-        await let_pass(hours=25)
+        await advance_hours(hours=25)
         (item,) = await shop.unaccounted()
         assert (item["state"], item["amount_minor"], item["detail"]) == (
             "open",
@@ -410,16 +414,16 @@ async def test_restore_works_with_a_narrow_key_and_skips_other_installations():
 
     A return link that was not signed here marks another installation's payment.
     """
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         account = {"provider": "stripe", "secret": stripe.NARROW_KEY}
-        assert (await shop.house.organizer.put("/v1/payment-account", json=account)).status_code == 200
+        assert (await shop.platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
         ada = await shop.buy("Ada")
         backup = await shop.back_up()
         await shop.cancel(ada)
         foreign = shop.double.payments[(await shop.buy("Gus")).page]
         foreign.sent["success_url"] = f"https://other.example/r/r1{'a' * 42}/paid"
         report = await shop.restore(backup)
-        assert named(report) == [("refunded_ticket", "ada@example.org", 2000)]
+        assert open_payment_items(report) == [("refunded_ticket", "ada@example.org", 2000)]
         assert json.dumps(report.to_json())
 
 
@@ -428,7 +432,7 @@ async def test_restore_works_with_a_narrow_key_and_skips_other_installations():
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_version):
     """The dashboard refund is deducted from later refunds, whether or not its webhook has arrived."""
-    async with a_restored_shop(provider, rules_version) as shop:
+    async with restorable_shop(provider, rules_version) as shop:
         ada, bo = await shop.buy("Ada", 2), await shop.buy("Bo", 2)
         shop.double.refund_in_dashboard(ada.page, 2000)
         await shop.settle()
@@ -446,7 +450,7 @@ async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_versi
 @in_simulated_time
 async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rules_version):
     """Earlier releases asked organizers to record refunds from the dashboard by hand."""
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         ada = await shop.buy("Ada")
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=-1000)
         shop.double.refund_in_dashboard(ada.page, 1000)
@@ -457,7 +461,7 @@ async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rule
 
 @in_simulated_time
 async def test_dashboard_refund_after_a_bank_refund_is_reported_as_excess():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=-2500, source="transfer")
         shop.double.refund_in_dashboard(ada.page, 2500)
@@ -470,7 +474,7 @@ async def test_dashboard_refund_after_a_bank_refund_is_reported_as_excess():
 @in_simulated_time
 async def test_an_unknown_payer_is_exported_and_erased():
     """After the erasure and another restore, the item stays open without personal data."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup = await shop.back_up()
         await shop.buy("Gus")
         await shop.restore(backup)
@@ -478,31 +482,35 @@ async def test_an_unknown_payer_is_exported_and_erased():
         (payment,) = (await shop.get("/v1/people/export?email=gus@example.org"))["unmatched_payments"]
         assert (payment["name"], payment["amount_minor"]) == ("Card Holder", 2500)
         await shop.post(f"/v1/events/{shop.event}/erasures", email="gus@example.org")
-        assert named(await shop.restore()) == [("unknown_payment", None, 2500)]
+        assert open_payment_items(await shop.restore()) == [("unknown_payment", None, 2500)]
 
 
 @RULES
 @in_simulated_time
 async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rules_version):
-    async with a_restored_shop(rules_version=rules_version) as shop:
+    async with restorable_shop(rules_version=rules_version) as shop:
         cyd = await shop.buy("Cyd")
         await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=person("Gus")["contact"])
         backup = await shop.back_up()
         shop.double.refund_in_dashboard(cyd.page, 2500)
-        assert named(await shop.restore(backup)) == [("refunded_ticket", "cyd@example.org", 2500)]
+        assert open_payment_items(await shop.restore(backup)) == [
+            ("refunded_ticket", "cyd@example.org", 2500)
+        ]
 
 
 @in_simulated_time
 async def test_the_refunded_dates_of_one_payment_are_one_item():
-    async with a_restored_shop() as shop:
-        events = await paid_dates(shop.house, [5] * 3)
-        link = (await book(shop.house, booking(events))).json()["dates"][0]["link"]
+    async with restorable_shop() as shop:
+        events = await paid_dates(shop.platform, [5] * 3)
+        link = (await book(shop.platform, booking(events))).json()["dates"][0]["link"]
         ada = await shop.pay(
-            await shop.check_out(Buyer(shop.house.signer.read_link(link).registration, link))
+            await shop.check_out(Buyer(shop.platform.signer.read_link(link).registration, link))
         )
         backup = await shop.back_up()
         shop.double.refund_in_dashboard(ada.page, 7500)
-        assert named(await shop.restore(backup)) == [("refunded_ticket", "ada@example.org", 7500)]
+        assert open_payment_items(await shop.restore(backup)) == [
+            ("refunded_ticket", "ada@example.org", 7500)
+        ]
         await shop.start()
         (item,) = await shop.unaccounted()
         assert item["title"] in (await shop.get(f"/v1/events/{item['event']}"))["title"]["values"].values()
@@ -513,12 +521,12 @@ async def test_the_refunded_dates_of_one_payment_are_one_item():
 @in_simulated_time
 async def test_a_lost_booking_is_paid_again_by_assignment():
     """The payment is divided among the new dates. No excess is refunded unless the request accepts it."""
-    async with a_restored_shop() as shop:
-        events = await paid_dates(shop.house, [5] * 3)
+    async with restorable_shop() as shop:
+        events = await paid_dates(shop.platform, [5] * 3)
 
         async def book_dates():
-            links = [date["link"] for date in (await book(shop.house, booking(events))).json()["dates"]]
-            return [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+            links = [date["link"] for date in (await book(shop.platform, booking(events))).json()["dates"]]
+            return [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
 
         backup = await shop.back_up()
         lost = await shop.pay(await shop.check_out((await book_dates())[0]))
@@ -526,7 +534,9 @@ async def test_a_lost_booking_is_paid_again_by_assignment():
         await shop.start()
         (item,), single = await shop.unaccounted(), await shop.order("Ada")
         body = {"action": "assign", "registration": single.id, "excess_minor": 4999}
-        refused = await shop.house.organizer.post(f"/v1/unaccounted-payments/{item['id']}/settle", json=body)
+        refused = await shop.platform.organizer.post(
+            f"/v1/unaccounted-payments/{item['id']}/settle", json=body
+        )
         assert [error["field"] for error in refused.json()["errors"]] == ["/excess_minor"]
         dates = await book_dates()
         await shop.check_out(dates[0])
@@ -539,29 +549,31 @@ async def test_a_lost_booking_is_paid_again_by_assignment():
 @in_simulated_time
 async def test_the_link_of_a_lost_registration_leads_to_the_organizer():
     """An unknown link created after the restore gets 503, because its registration may still appear."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         backup = await shop.back_up()
         lost = await shop.buy("Gus")
         await shop.restore(backup)
         await shop.start()
         for path, advice in (("/r", "contact the organizer"), ("/v1/registrations", "ask the organizer")):
-            response = await shop.house.public.get(f"{path}/{lost.link}")
+            response = await shop.platform.public.get(f"{path}/{lost.link}")
             assert response.status_code == 404 and advice in response.text
-        undecided = shop.house.signer.link((await shop.order("Hal")).id[:20] + "0" * 16, 1)
-        assert (await shop.house.public.get(f"/v1/registrations/{undecided}")).status_code == 503
+        undecided = shop.platform.signer.link((await shop.order("Hal")).id[:20] + "0" * 16, 1)
+        assert (await shop.platform.public.get(f"/v1/registrations/{undecided}")).status_code == 503
 
 
 @in_simulated_time
 async def test_the_bank_refund_of_a_booking_is_one_open_item():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         terms = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 10}}
-        _, events = await a_course(shop.house, payment=terms, categories=PLAIN_EVENT["categories"])
-        response = await book(shop.house, booking(events, payment="transfer"))
+        _, events = await create_course_series(
+            shop.platform, payment=terms, categories=PLAIN_EVENT["categories"]
+        )
+        response = await book(shop.platform, booking(events, payment="transfer"))
         links = [date["link"] for date in response.json()["dates"]]
-        dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+        dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         for date in dates:
             await shop.post(f"/v1/registrations/{date.id}/payments", amount_minor=2500)
-        await Office(shop.house, events[0]).refund(*({"id": date.id} for date in dates))
+        await RefundFileClient(shop.platform, events[0]).refund(*({"id": date.id} for date in dates))
         report = await shop.restore(await shop.back_up())
         assert [(item.kind, item.details["registrations"]) for item in report.open_items] == [
             ("bank_refunds", 1)

@@ -10,8 +10,15 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.manual_clock import ManualClock
 from tests.support.money_stories.in_process import VirtualClock
-from tests.support.outages import a_simulated_house, in_simulated_time
-from tests.support.payments.shop import TERMS, a_shop, begun, bought, noticed, status
+from tests.support.outages import in_simulated_time, simulated_platform
+from tests.support.payments.shop import (
+    TERMS,
+    create_held_order,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+    status,
+)
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.ports.payment_provider import RateLimit
@@ -89,21 +96,25 @@ def test_simultaneous_refusals_slow_down_once_and_recover_within_a_minute():
 @in_simulated_time
 async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
     provider = SimulatedProvider()
-    async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
-        (first, link), *others = [await bought(house, event, f"Buyer{number}") for number in range(150)]
-        payment = (await begun(house, link))["id"]
+    async with simulated_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
+        (first, link), *others = [
+            await create_held_order(platform, event, f"Buyer{number}") for number in range(150)
+        ]
+        payment = (await start_online_payment(platform, link))["id"]
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(ProviderThrottle, "wait_s", 600)
-            waiting = await asyncio.gather(*(waiting_payment(house, link) for _, link in others))
+            waiting = await asyncio.gather(*(waiting_payment(platform, link) for _, link in others))
         await asyncio.sleep(3)
         provider.pay(payment)
-        await noticed(house, payment)
-        redirect = await house.public.get(f"/r/{link}/paid")
+        await send_payment_webhook(platform, payment)
+        redirect = await platform.public.get(f"/r/{link}/paid")
         assert redirect.headers["location"].endswith("done=paid")
-        assert await status(house, first) == "confirmed"
-        records = house.service.features.online_payments.records
+        assert await status(platform, first) == "confirmed"
+        records = platform.service.features.online_payments.records
         assert sum([not (await records.get("acme", record.id)).value.url for record in waiting]) > 50
 
 
@@ -126,22 +137,22 @@ def test_wait_estimate_follows_queue_position_and_observed_rate():
 
 async def test_queue_keeps_payments_that_are_not_due_yet(monkeypatch):
     """No work is due in the first seconds of a rush, but wait estimates must still be right."""
-    async with a_shop() as (house, _, event):
-        payments = house.service.features.online_payments
-        links = [(await bought(house, event, name))[1] for name in ("Ada", "Bo")]
+    async with online_shop() as (platform, _, event):
+        payments = platform.service.features.online_payments
+        links = [(await create_held_order(platform, event, name))[1] for name in ("Ada", "Bo")]
         wall_clock.freeze()
         monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
-        first, second = [await waiting_payment(house, link) for link in links]
+        first, second = [await waiting_payment(platform, link) for link in links]
         await payments.work.run_round()
         await payments._prepare_round()
         assert payments.wait_s(second) > payments.wait_s(first)
 
 
-async def waiting_payment(house, link):
+async def waiting_payment(platform, link):
     """Start a payment that has to queue, and return its record."""
-    payment = await begun(house, link)
+    payment = await start_online_payment(platform, link)
     assert payment["url"] is None
-    return await house.service.features.online_payments.records.get("acme", payment["id"])
+    return await platform.service.features.online_payments.records.get("acme", payment["id"])
 
 
 @in_simulated_time
@@ -155,11 +166,13 @@ async def test_simultaneous_buyers_need_one_request_each():
         await asyncio.sleep(0.3)
         return await open_at_once(account, opening)
 
-    async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
-        event = await house.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
-        links = [(await bought(house, event, f"Buyer{number}"))[1] for number in range(100)]
+    async with simulated_platform(payment_providers={"stripe": provider}) as platform:
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
+        event = await platform.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
+        links = [(await create_held_order(platform, event, f"Buyer{number}"))[1] for number in range(100)]
         provider.open = open_slowly
-        await asyncio.gather(*(begun(house, link) for link in links))
+        await asyncio.gather(*(start_online_payment(platform, link) for link in links))
         await asyncio.sleep(20)
         assert list(requests.values()) == [1] * len(links)

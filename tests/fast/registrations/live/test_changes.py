@@ -10,157 +10,157 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import EVENT, House, a_house, person, quick, until
-from tests.support.registrations.streams import Listener
+from tests.support.platform import EVENT, Platform, person, quick, running_platform, until
+from tests.support.registrations.streams import StreamClient
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.registrations.live.changes import EventFactCache, EventFactSource
 
-FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
+FAST_STREAMS = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
 
-class Screen(Listener):
+class OrganizerListener(StreamClient):
     """A stream listener that authenticates with an API key."""
 
-    def __init__(self, house: House, path: str, last_id: str = "", key: str | None = None) -> None:
-        super().__init__(house, path, last_id)
-        self.scope["headers"].append((b"authorization", f"Bearer {key or house.key}".encode()))
+    def __init__(self, platform: Platform, path: str, last_id: str = "", key: str | None = None) -> None:
+        super().__init__(platform, path, last_id)
+        self.scope["headers"].append((b"authorization", f"Bearer {key or platform.key}".encode()))
 
 
-def kinds(listener: Listener) -> list[str]:
+def kinds(listener: StreamClient) -> list[str]:
     """Return the types of the facts received so far."""
     return [data["type"] for name, _, data in listener.events if name == "fact"]
 
 
-async def gone(*listeners: Listener) -> None:
+async def disconnect(*listeners: StreamClient) -> None:
     """Disconnect the listeners and wait until their streams end."""
     for listener in listeners:
-        listener.leave()
+        listener.disconnect()
         await listener.task
 
 
 async def test_stream_delivers_its_events_facts_in_order_without_personal_data():
-    async with a_house(FAST) as house:
-        event, other = await house.open_event(), await house.open_event()
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(FAST_STREAMS) as platform:
+        event, other = await platform.open_event(), await platform.open_event()
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
         assert (stream.events[0][0], stream.events[0][2]["missed"]) == ("begin", False)
-        await house.register(other)
-        await house.register(event, person("Ada"))
-        await house.register(event, person("Bob", 9))
+        await platform.register(other)
+        await platform.register(event, person("Ada"))
+        await platform.register(event, person("Bob", 9))
         await stream.until(lambda: len(kinds(stream)) == 2)
         assert kinds(stream) == ["veltrix.registration.confirmed.v1", "veltrix.registration.refused.v1"]
         ids = [event_id for _, event_id, _ in stream.events]
         assert ids == sorted(ids, key=lambda event_id: int(event_id.partition("-")[2]))
         assert "ada@" not in stream.text.lower()
-        await gone(stream)
+        await disconnect(stream)
 
 
 async def test_resumed_stream_gets_missed_facts_from_the_cache_or_the_ledger():
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
-        await house.register(event)
+        await platform.register(event)
         await stream.until(lambda: len(kinds(stream)) == 1)
         last_id = stream.events[-1][1]
         for number in range(4):
-            await house.register(event, person(f"P{number}"))
+            await platform.register(event, person(f"P{number}"))
         await stream.until(lambda: len(kinds(stream)) == 5)
-        resumed = Screen(house, f"/v1/events/{event}/stream", last_id)
+        resumed = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)
         await resumed.until(lambda: len(kinds(resumed)) == 4)
         assert resumed.events == stream.events[-4:]
-        await gone(stream, resumed)
-        await house.register(event, person("late"))
-        late = Screen(house, f"/v1/events/{event}/stream", last_id)  # the cache was dropped
+        await disconnect(stream, resumed)
+        await platform.register(event, person("late"))
+        late = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)  # the cache was dropped
         await late.until(lambda: len(kinds(late)) == 5)
         assert late.events[:4] == resumed.events
-        await house.register(event, person("later"))
+        await platform.register(event, person("later"))
         await late.until(lambda: len(kinds(late)) == 6)
         assert len({event_id for _, event_id, _ in late.events}) == 6
-        await gone(late)
+        await disconnect(late)
 
 
 async def test_resume_id_accepts_padded_and_plain_sequence_numbers():
-    async with a_house(FAST) as house:
-        event = await house.open_event()
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event()
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
         for name in ("Ada", "Bob"):
-            await house.register(event, person(name))
+            await platform.register(event, person(name))
         await stream.until(lambda: len(kinds(stream)) == 2)
         first = stream.events[1][2]
         partition = first["id"].partition("-")[0]
         for number in (first["sequence"], str(int(first["sequence"]))):
-            resumed = Screen(house, f"/v1/events/{event}/stream", f"{partition}-{number}")
+            resumed = OrganizerListener(platform, f"/v1/events/{event}/stream", f"{partition}-{number}")
             await resumed.until(lambda resumed=resumed: resumed.events)
             assert resumed.events == stream.events[2:]
-            await gone(resumed)
-        await gone(stream)
+            await disconnect(resumed)
+        await disconnect(stream)
 
 
 async def test_facts_missing_from_the_feed_are_read_from_the_ledger():
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
-        apply = house.service._facts._apply
-        house.service._facts._apply = lambda _: None  # drop published facts
-        await house.register(event, person("Ada"))
-        house.service._facts._apply = apply
-        await house.register(event, person("Bob"))
+        apply = platform.service._facts._apply
+        platform.service._facts._apply = lambda _: None  # drop published facts
+        await platform.register(event, person("Ada"))
+        platform.service._facts._apply = apply
+        await platform.register(event, person("Bob"))
         await stream.until(lambda: len(kinds(stream)) == 2)
         assert [data["data"]["registration"]["version"] for _, _, data in stream.events[1:]] == [1, 1]
         assert len({event_id for _, event_id, _ in stream.events[1:]}) == 2
-        await gone(stream)
+        await disconnect(stream)
 
 
 async def test_outdated_or_invalid_resume_id_is_reported_as_missed(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "STREAM_RESUME_FACTS_MAX", 2)
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
         for number in range(5):
-            await house.register(event, person(f"P{number}"))
+            await platform.register(event, person(f"P{number}"))
         for last_id in ("0-1", "0-999999", "7-1", "nonsense", "0-" + "9" * 90):
-            stream = Screen(house, f"/v1/events/{event}/stream", last_id)
+            stream = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)
             await stream.until(lambda stream=stream: stream.events)
             name, _, data = stream.events[0]
             assert (name, data["missed"]) == ("begin", True)
-            await gone(stream)
+            await disconnect(stream)
 
 
 async def test_stream_resumes_with_an_id_from_another_process():
     """The id is ahead of this process's cache, which has not seen the other event's facts."""
-    async with a_house(FAST) as house:
-        event, other = await house.open_event(), await house.open_event()
+    async with running_platform(FAST_STREAMS) as platform:
+        event, other = await platform.open_event(), await platform.open_event()
         path = f"/v1/events/{event}/stream"
-        first = Screen(house, path)
+        first = OrganizerListener(platform, path)
         await first.until(lambda: first.events)
         for name in ("Ada", "Bob"):
-            await house.register(other, person(name))
+            await platform.register(other, person(name))
         newer = EventFactSource(
-            house.service.base.ports.queries,
-            house.service.base.settings,
-            EventFactCache(house.service.base.ports.queries, house.service.base.settings, event),
+            platform.service.base.ports.queries,
+            platform.service.base.settings,
+            EventFactCache(platform.service.base.ports.queries, platform.service.base.settings, event),
         )
         begun = await newer.news("")  # like a process with an empty cache
         assert begun is not None
-        resumed = Screen(house, path, begun[1])
+        resumed = OrganizerListener(platform, path, begun[1])
         await resumed.until(lambda: ": beat" in resumed.text)
         assert resumed.events == []
-        await house.register(event)
+        await platform.register(event)
         await resumed.until(lambda: resumed.events)
         assert resumed.events == first.events[1:]
-        await gone(first, resumed)
+        await disconnect(first, resumed)
 
 
 async def test_only_the_events_organizer_may_stream_its_facts():
-    async with a_house(FAST) as house:
-        event = await house.open_event()
-        assert (await house.public.get(f"/v1/events/{event}/stream")).status_code == 401
-        other = house.client(await house.new_key("read", organizer="other"))
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event()
+        assert (await platform.public.get(f"/v1/events/{event}/stream")).status_code == 401
+        other = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other.get(f"/v1/events/{event}/stream")).status_code == 404
 
 
@@ -168,25 +168,25 @@ async def test_only_the_events_organizer_may_stream_its_facts():
 async def test_revoked_or_downgraded_key_ends_its_streams(problem: str, monkeypatch: pytest.MonkeyPatch):
     """A stream opened with a registration link needs no key and continues."""
     monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
-    async with a_house(FAST) as house:
-        event = await house.open_event()
-        created = await registered(house, event)
-        key = await house.new_key("read")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event()
+        created = await register(platform, event)
+        key = await platform.new_key("read")
         paths: tuple[str, ...]
         paths = f"/v1/events/{event}/stream", f"/v1/registrations/{created['registration']['id']}/stream"
         if problem == "unauthorized":  # a draft's numbers need a key, but no scope
-            draft = await house.organizer.post("/v1/events", json=EVENT)
+            draft = await platform.organizer.post("/v1/events", json=EVENT)
             paths += (f"/v1/events/{draft.json()['id']}/seats/stream",)
-        streams = [Screen(house, path, key=key) for path in paths]
-        holder = Screen(house, f"/v1/registrations/{created['link']}/stream", key=key)
+        streams = [OrganizerListener(platform, path, key=key) for path in paths]
+        holder = OrganizerListener(platform, f"/v1/registrations/{created['link']}/stream", key=key)
         for listener in (*streams, holder):
             await listener.until(lambda listener=listener: listener.events)
-        [stored] = [api_key for api_key in await house.access.keys() if api_key.id[4:] in key]
-        await house.access.revoke(stored.id)
+        [stored] = [api_key for api_key in await platform.access.keys() if api_key.id[4:] in key]
+        await platform.access.revoke(stored.id)
         if problem == "forbidden":
-            await house.access.add(replace(stored, scopes=frozenset({Scope.CHECK_IN})))
+            await platform.access.add(replace(stored, scopes=frozenset({Scope.CHECK_IN})))
         contact = {"contact": {"name": "Ada King"}}
-        changed = await house.public.patch(f"/v1/registrations/{created['link']}", json=contact)
+        changed = await platform.public.patch(f"/v1/registrations/{created['link']}", json=contact)
         assert changed.status_code == 200, changed.text
         await holder.until(lambda: "Ada King" in holder.text)
         for listener in streams:
@@ -196,79 +196,79 @@ async def test_revoked_or_downgraded_key_ends_its_streams(problem: str, monkeypa
             assert (name, data["type"]) == ("gone", f"urn:veltrix:problem:{problem}")
             assert "Ada King" not in listener.text
             assert kinds(listener) == []
-        await gone(holder)
+        await disconnect(holder)
 
 
 async def test_stream_pauses_while_its_key_cannot_be_verified(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
     monkeypatch.setattr("veltrix.web.authentication._KNOWN_WITHOUT_STORE_S", -1.0)
-    async with a_house(FAST) as house:
-        event = await house.open_event()
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event()
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
-        original = house.access.find
+        original = platform.access.find
 
         async def find(key_id: str) -> Any:
             raise Unavailable("no primary")
 
-        monkeypatch.setattr(house.access, "find", find)
-        await house.register(event)
+        monkeypatch.setattr(platform.access, "find", find)
+        await platform.register(event)
         beats = stream.text.count(": beat")
         await stream.until(lambda: stream.text.count(": beat") > beats + 1)
         assert kinds(stream) == []
-        monkeypatch.setattr(house.access, "find", original)
+        monkeypatch.setattr(platform.access, "find", original)
         await stream.until(lambda: kinds(stream))
-        await gone(stream)
+        await disconnect(stream)
 
 
 async def test_organizer_and_holder_streams_share_one_limit():
-    async with a_house(replace(FAST, stream_clients_max=1)) as house:
-        event = await house.open_event()
-        link = (await house.register(event)).json()["link"]
-        stream = Screen(house, f"/v1/events/{event}/stream")
+    async with running_platform(replace(FAST_STREAMS, stream_clients_max=1)) as platform:
+        event = await platform.open_event()
+        link = (await platform.register(event)).json()["link"]
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
-        full = await house.public.get(f"/v1/registrations/{link}/stream")
+        full = await platform.public.get(f"/v1/registrations/{link}/stream")
         assert (full.status_code, full.json()["type"]) == (503, "urn:veltrix:problem:too_many_streams")
-        await gone(stream)
+        await disconnect(stream)
 
 
-async def registered(house: House, event: str, name: str = "Ada") -> dict[str, Any]:
+async def register(platform: Platform, event: str, name: str = "Ada") -> dict[str, Any]:
     """Register a person and return the response body."""
-    response = await house.register(event, person(name))
+    response = await platform.register(event, person(name))
     assert response.status_code == 201, response.text
     body: dict[str, Any] = response.json()
     return body
 
 
 async def test_a_holder_sees_the_registration_as_it_changes():
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
-        first = await registered(house, event)
-        second = await registered(house, event, "Bob")
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
+        first = await register(platform, event)
+        second = await register(platform, event, "Bob")
         path = f"/v1/registrations/{second['link']}"
-        holder = Listener(house, f"{path}/stream")
+        holder = StreamClient(platform, f"{path}/stream")
         await holder.until(lambda: len(holder.events) == 2)
         names = [name for name, _, _ in holder.events]
         assert names == ["registration", "notices"]
-        assert holder.events[0][2] == (await house.public.get(path)).json()
+        assert holder.events[0][2] == (await platform.public.get(path)).json()
         assert holder.events[0][2]["registration"]["status"] == "waitlisted"
-        await house.public.post(f"/v1/registrations/{first['link']}/cancel")
+        await platform.public.post(f"/v1/registrations/{first['link']}/cancel")
         await holder.until(lambda: len(holder.events) == 3)
         assert holder.events[2][2]["registration"]["status"] == "confirmed"
-        resumed = Listener(house, f"{path}/stream", holder.events[2][1])
+        resumed = StreamClient(platform, f"{path}/stream", holder.events[2][1])
         await resumed.until(lambda: ": beat" in resumed.text)
         assert resumed.events == []
-        await gone(holder, resumed)
-        assert house.service.features.registrations.changes._by_registration == {}
-        assert house.service.features.registrations.changes._by_event == {}
+        await disconnect(holder, resumed)
+        assert platform.service.features.registrations.changes._by_registration == {}
+        assert platform.service.features.registrations.changes._by_event == {}
 
 
 async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("veltrix.registrations.live.changes._POLL_DELAYS_S", (0.01,) * 500)
-    async with a_house(FAST) as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform(FAST_STREAMS) as platform:
+        created = await register(platform, await platform.open_event())
         registration, event = created["registration"]["id"], created["registration"]["event"]
-        stored = await house.ledger.registration(registration)
+        stored = await platform.ledger.registration(registration)
         assert stored is not None
         notice = Notice(
             *("ntc_" + "1" * 32, "acme", event, 0, 1, "confirmed"),
@@ -277,28 +277,28 @@ async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch:
         former_holders_notice = replace(
             notice, id="ntc_" + "2" * 32, recipient="whoever had it before", seq=2
         )
-        holder = Listener(house, f"/v1/registrations/{created['link']}/stream")
+        holder = StreamClient(platform, f"/v1/registrations/{created['link']}/stream")
         await holder.until(lambda: len(holder.events) == 2)
         assert holder.events[1][2]["items"] == []
-        await house.notices.record(0, 0, 1, Planned([former_holders_notice, notice]))
-        await house.register(event, person("Other"))
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})  # wakes the holder
+        await platform.notices.record(0, 0, 1, Planned([former_holders_notice, notice]))
+        await platform.register(event, person("Other"))
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})  # wakes the holder
         await holder.until(lambda: holder.events[-1][2].get("items"))
         [item] = holder.events[-1][2]["items"]
         assert (item["id"], item["status"]) == (notice.id, "pending")
-        claimed = (await house.notices.claim(10**15, 2, 1000))[1]
+        claimed = (await platform.notices.claim(10**15, 2, 1000))[1]
         done = Result(notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", 10)
-        await house.notices.finish([done])
+        await platform.notices.finish([done])
         await holder.until(lambda: holder.events[-1][2]["items"][0]["status"] == "accepted")
-        await gone(holder)
+        await disconnect(holder)
 
 
 async def test_notice_searches_of_many_streams_run_one_at_a_time():
     """Each search for notices may need a connection to the database."""
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
-        created = await registered(house, event)
-        search, running, peak = house.notices.search, set(), [0]
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
+        created = await register(platform, event)
+        search, running, peak = platform.notices.search, set(), [0]
 
         async def counted(*arguments):
             token = object()
@@ -309,45 +309,45 @@ async def test_notice_searches_of_many_streams_run_one_at_a_time():
             running.remove(token)
             return await search(*arguments)
 
-        house.notices.search = counted
-        listeners = [Listener(house, f"/v1/registrations/{created['link']}/stream") for _ in range(30)]
+        platform.notices.search = counted
+        listeners = [StreamClient(platform, f"/v1/registrations/{created['link']}/stream") for _ in range(30)]
         for listener in listeners:
             await listener.until(lambda listener=listener: len(listener.events) == 2)
         assert peak == [1]
-        await gone(*listeners)
+        await disconnect(*listeners)
 
 
 async def test_heartbeats_cause_few_reads_but_the_waitlist_position_updates():
-    async with a_house(FAST) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
-        created = [await registered(house, event, name) for name in ("Ada", "Bob", "Eve")]
-        search, searches = house.notices.search, []
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
+        created = [await register(platform, event, name) for name in ("Ada", "Bob", "Eve")]
+        search, searches = platform.notices.search, []
 
         async def counted(*arguments):
             searches.append(arguments)
             return await search(*arguments)
 
-        house.notices.search = counted
+        platform.notices.search = counted
         first, last = [
-            Listener(house, f"/v1/registrations/{created[index]['link']}/stream") for index in (0, 2)
+            StreamClient(platform, f"/v1/registrations/{created[index]['link']}/stream") for index in (0, 2)
         ]
         await first.until(lambda: first.text.count(": beat") == 12)
         assert (
             len([call for call in searches if call[0].registration == created[0]["registration"]["id"]]) <= 3
         )
         assert last.events[0][2]["registration"]["waitlist_ahead"] == 1
-        await house.public.post(f"/v1/registrations/{created[1]['link']}/cancel")
+        await platform.public.post(f"/v1/registrations/{created[1]['link']}/cancel")
         await last.until(lambda: last.events[-1][2].get("registration", {}).get("waitlist_ahead") == 0)
-        await gone(first, last)
+        await disconnect(first, last)
 
 
 async def test_transfer_ends_the_previous_holders_stream():
-    async with a_house(FAST) as house:
-        created = await registered(house, await house.open_event())
+    async with running_platform(FAST_STREAMS) as platform:
+        created = await register(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
-        holder = Listener(house, f"{path}/stream")
+        holder = StreamClient(platform, f"{path}/stream")
         await holder.until(lambda: holder.events)
-        transferred = await house.public.post(
+        transferred = await platform.public.post(
             f"{path}/transfer", json={"contact": {"name": "Bob", "email": "bob@example.org"}}
         )
         assert transferred.status_code == 200, transferred.text
@@ -356,24 +356,24 @@ async def test_transfer_ends_the_previous_holders_stream():
         name, event_id, problem = holder.events[-1]
         assert (name, event_id, problem["type"]) == ("gone", "gone", "urn:veltrix:problem:link_replaced")
         assert "bob@" not in holder.text
-        refused = await house.public.get(f"{path}/stream")
+        refused = await platform.public.get(f"{path}/stream")
         assert refused.status_code in (403, 410)
 
 
 async def test_stream_survives_a_ledger_outage(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("veltrix.registrations.live.changes._RETRY_S", 0.01)
-    async with a_house(FAST) as house:
-        event = await house.open_event()
-        original, fail = house.ledger.head, [True]
+    async with running_platform(FAST_STREAMS) as platform:
+        event = await platform.open_event()
+        original, fail = platform.ledger.head, [True]
 
         async def head(partition: int) -> Any:
             if fail[0]:
                 raise Unavailable("no primary")
             return await original(partition)
 
-        monkeypatch.setattr(house.ledger, "head", head)
-        stream = Screen(house, f"/v1/events/{event}/stream")
+        monkeypatch.setattr(platform.ledger, "head", head)
+        stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await until(lambda: ": beat" in stream.text)
         fail[0] = False
         await stream.until(lambda: stream.events)
-        await gone(stream)
+        await disconnect(stream)

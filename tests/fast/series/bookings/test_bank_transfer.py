@@ -5,13 +5,18 @@ import re
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console, mails
-from tests.support.house import a_house, strong_key
-from tests.support.invoices.business import sheets_of_month, words
+from tests.support.console.browsing import mails, running_console
+from tests.support.invoices.business import sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
+from tests.support.platform import running_platform, strong_key
 from tests.support.series.bookings import book, booking, open_dates
-from tests.support.series.course_transfers import ACCOUNT, a_school, booked, reference_on
-from tests.support.series.courses import a_course
+from tests.support.series.course_transfers import (
+    ACCOUNT,
+    book_course_by_transfer,
+    invoicing_platform,
+    reference_on,
+)
+from tests.support.series.courses import create_course_series
 from tests.support.series.priced_dates import PRICED, TIMES, balances
 from tests.support.site.order_page import sums
 from veltrix.domain import limits
@@ -22,103 +27,103 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 async def test_page_mail_and_invoice_ask_for_the_same_transfer():
     """One sum and one reference, also on the pages of later dates."""
-    async with a_school() as house:
-        page_path, ids, _ = await booked(house, invoice="true")
-        page = (await house.public.get(page_path)).text
+    async with invoicing_platform() as platform:
+        page_path, ids, _ = await book_course_by_transfer(platform, invoice="true")
+        page = (await platform.public.get(page_path)).text
         reference = reference_on(page)
         assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
-        last = house.service.base.links.page(house.service.base.signer.link(ids[-1], 1))
-        assert reference_on((await house.public.get(last[last.index("/r/") :])).text) == reference
-        ((_, mail),) = mails(house)
+        last = platform.service.base.links.page(platform.service.base.signer.link(ids[-1], 1))
+        assert reference_on((await platform.public.get(last[last.index("/r/") :])).text) == reference
+        ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
         assert ("Please transfer €150 " in text, reference in text) == (True, True)
-        pdf = await house.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
-        invoice_text = words(pdf.content)
+        pdf = await platform.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
+        invoice_text = text_of_pdf(pdf.content)
         assert ("Please pay €150.00 before" in invoice_text, reference in invoice_text) == (True, True)
 
 
 async def test_invoice_errors_are_shown_at_their_fields():
-    async with a_school() as house:
-        series, events = await a_course(house, payment={"transfer": ACCOUNT})
+    async with invoicing_platform() as platform:
+        series, events = await create_course_series(platform, payment={"transfer": ACCOUNT})
         form = {"ticket": "std", "invoice": "true", "invoice.name": "Example Engines Ltd"}
         form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org"}
         form |= {f"d.{event}": "1" for event in events} | {"invoice.vat_id": "DE1"}
-        page = (await house.public.post(f"/e/acme/{series}/dates", data=form)).text
+        page = (await platform.public.post(f"/e/acme/{series}/dates", data=form)).text
         assert re.search(r'id="invoice\.\w+-error">\w', page)
         assert re.search(r"</b> Please check the marked fields.\s*</p>", page)
 
 
 async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
-    async with a_school() as house:
-        page_path, ids, desk = await booked(house)
-        reference = reference_on((await house.public.get(page_path)).text)
+    async with invoicing_platform() as platform:
+        page_path, ids, desk = await book_course_by_transfer(platform)
+        reference = reference_on((await platform.public.get(page_path)).text)
         first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
         assert [item["result"] for item in (await desk.send(first))["payments"]] == ["recorded"]
-        assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
-        assert "Please transfer €90 " in (await house.public.get(page_path)).text
-        assert "To pay: €90" in mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert await balances(platform, ids) == [2500, 2500, 1000, 0, 0, 0]
+        assert "Please transfer €90 " in (await platform.public.get(page_path)).text
+        assert "To pay: €90" in mails(platform)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
             assert [item["result"] for item in (await desk.send(first, second))["payments"]] == results
-        assert await balances(house, ids) == [2500] * 6
-        assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
-        rest = mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert await balances(platform, ids) == [2500] * 6
+        assert [mail["subject"].split(":")[0] for _, mail in mails(platform)[1:]] == ["Payment received"] * 2
+        rest = mails(platform)[-1][1].get_body(("plain",)).get_content()
         assert "4 dates, Tuesdays" in rest, "the first two dates were already paid"
 
 
 @pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])
 async def test_import_skips_course_payments_already_recorded_manually(typed):
-    async with a_console() as (house, _, browser):
-        page_path, ids, desk = await booked(house)
-        reference, member = reference_on((await house.public.get(page_path)).text), await browser()
+    async with running_console() as (platform, _, browser):
+        page_path, ids, desk = await book_course_by_transfer(platform)
+        reference, member = reference_on((await platform.public.get(page_path)).text), await browser()
         for euros in typed:
             await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
             await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
         report = await desk.send(*(f"{reference};{euros},00" for euros in typed))
         assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(typed)
-        assert sum(await balances(house, ids)) == sum(typed) * 100
+        assert sum(await balances(platform, ids)) == sum(typed) * 100
 
 
 async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
-    async with a_school() as house:
+    async with invoicing_platform() as platform:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
-        page_path, ids, desk = await booked(house, rules)
-        await desk.send(f"{reference_on((await house.public.get(page_path)).text)};85,00")
+        page_path, ids, desk = await book_course_by_transfer(platform, rules)
+        await desk.send(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
         page_path = page_path.partition("?")[0]
-        await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
-        page = (await house.public.get(page_path)).text
+        await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        page = (await platform.public.get(page_path)).text
         assert sums(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
-        assert (await house.public.post(f"{page_path}/refund-account", data=account)).status_code == 303
+        assert (await platform.public.post(f"{page_path}/refund-account", data=account)).status_code == 303
         for registration_id in ids[:4]:
-            response = await house.organizer.get(f"/v1/registrations/{registration_id}/refund-account")
+            response = await platform.organizer.get(f"/v1/registrations/{registration_id}/refund-account")
             assert account["iban"] in response.text
 
         files = f"/v1/events/{desk.event}/refund-files"
-        file = (await house.organizer.post(files)).json()["id"]
-        assert "can’t be changed" in (await house.public.get(page_path)).text
-        assert (await house.organizer.post(f"{files}/{file}/sent")).is_success
-        page = (await house.public.get(page_path)).text
+        file = (await platform.organizer.post(files)).json()["id"]
+        assert "can’t be changed" in (await platform.public.get(page_path)).text
+        assert (await platform.organizer.post(f"{files}/{file}/sent")).is_success
+        page = (await platform.public.get(page_path)).text
         assert (sums(page)["Refunded"], sums(page).get("You get back")) == ("€10.00", None)
 
 
 async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
     """Here two dates were paid by transfer, and the others in cash."""
-    async with a_school() as house:
+    async with invoicing_platform() as platform:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-        _, events = await a_course(house, **rules)
-        link = (await book(house, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
-        dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+        _, events = await create_course_series(platform, **rules)
+        link = (await book(platform, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
+        dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
         for item, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
-            paid = await house.organizer.post(
+            paid = await platform.organizer.post(
                 f"/v1/registrations/{item['registration']}/payments",
                 json={"amount_minor": 2500, "source": source},
             )
             assert paid.is_success, paid.text
         page_path = f"/r/{link}"
-        await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
-        page = (await house.public.get(page_path)).text
+        await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        page = (await platform.public.get(page_path)).text
         assert sums(page)["You get back"] == "€150.00"
         assert "€50 by bank transfer." in page
         assert "Which account should a refund by bank transfer go to?" in page
@@ -126,22 +131,24 @@ async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
 
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
     """The payment is matched by its amount, which is the total of all dates."""
-    async with a_school() as house:
-        _, ids, desk = await booked(house)
+    async with invoicing_platform() as platform:
+        _, ids, desk = await book_course_by_transfer(platform)
         await desk.send("pottery;150,00")
         path = f"/v1/events/{desk.event}/payment-questions"
-        (question,) = (await house.organizer.get(path)).json()["items"]
+        (question,) = (await platform.organizer.get(path)).json()["items"]
         assert [(item["registration"], item["due_minor"]) for item in question["suggestion"]] == [
             (ids[0], 15000)
         ]
         for _ in range(2):
-            assert (await house.organizer.post(f"{path}/{question['id']}/record", json={})).status_code == 200
-        assert await balances(house, ids) == [2500] * 6
+            assert (
+                await platform.organizer.post(f"{path}/{question['id']}/record", json={})
+            ).status_code == 200
+        assert await balances(platform, ids) == [2500] * 6
 
 
 async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
-    async with a_console() as (house, _, browser):
-        _, ids, desk = await booked(house)
+    async with running_console() as (platform, _, browser):
+        _, ids, desk = await book_course_by_transfer(platform)
         await desk.send("pottery;150,00")
         (question,) = await desk.questions()
         member = await browser()
@@ -155,57 +162,61 @@ async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
 
 @pytest.mark.parametrize("text", ["{reference}", "pottery"])
 async def test_imported_transfer_keeps_the_bank_statement_date(text):
-    async with a_school() as house:
-        page_path, ids, desk = await booked(house)
+    async with invoicing_platform() as platform:
+        page_path, ids, desk = await book_course_by_transfer(platform)
         wall_clock.move_to("2031-02-02T12:00")
         await desk.send(
-            text.format(reference=reference_on((await house.public.get(page_path)).text)) + ";150,00"
+            text.format(reference=reference_on((await platform.public.get(page_path)).text)) + ";150,00"
         )
         for question in await desk.questions():
             assert (await desk.answer(question)).is_success
         for registration_id in (ids[0], ids[-1]):
-            registration = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+            registration = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]
             assert [money.get("day") for money in registration["payment"]["money"]] == ["2031-01-04"]
 
 
 async def test_accounting_export_links_the_course_payment_to_its_invoice():
-    async with a_school() as house:
-        page_path, _, desk = await booked(house, invoice="true")
-        await desk.send(f"{reference_on((await house.public.get(page_path)).text)};150,00")
-        (invoice,), money, _, _ = await sheets_of_month(house)
+    async with invoicing_platform() as platform:
+        page_path, _, desk = await book_course_by_transfer(platform, invoice="true")
+        await desk.send(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
+        (invoice,), money, _, _ = await sheets_of_month(platform)
         assert [row[3] for row in money] == [invoice[0]]
 
 
 async def test_console_reminds_of_and_records_the_course_total():
-    async with a_console() as (house, _, browser):
-        _, ids, desk = await booked(house)
+    async with running_console() as (platform, _, browser):
+        _, ids, desk = await book_course_by_transfer(platform)
         member, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
         assert "€150 has not arrived yet" in await member.open(path)
         await member.send({"action": "remind"})
 
         async def messages():
-            return (await house.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
+            return (await platform.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
 
         assert "€150 is still due for your dates" in str(await eventually(messages))
         await member.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
-        last = (await house.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"]["payment"]
+        last = (await platform.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"][
+            "payment"
+        ]
         assert [(item["source"], item["amount_minor"]) for item in last["money"]] == [("transfer", 2500)]
 
 
 async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
     """The dates would be confirmed before payment, unlike a single date."""
-    async with a_house(rules_version=12) as house:
-        refused = await book(house, booking(await open_dates(house, [3, 3], **PRICED), payment="transfer"))
+    async with running_platform(rules_version=12) as platform:
+        refused = await book(
+            platform, booking(await open_dates(platform, [3, 3], **PRICED), payment="transfer")
+        )
         assert refused.json()["type"].endswith("dates_refused")
 
 
 async def test_course_without_a_usable_payment_method_has_no_booking_button():
     """It is too late for a transfer, and there is no other way."""
-    async with a_house() as house:
-        series, _ = await a_course(house, payment={"transfer": ACCOUNT | {"ends_days": 3}})
-        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
+    async with running_platform() as platform:
+        series, _ = await create_course_series(platform, payment={"transfer": ACCOUNT | {"ends_days": 3}})
+        assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
         wall_clock.freeze(instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS)
-        page = (await house.public.get(f"/e/acme/{series}")).text
+        page = (await platform.public.get(f"/e/acme/{series}")).text
         assert ("Book the course" in page, "please contact the organizer" in page) == (False, True)

@@ -2,155 +2,159 @@
 
 import re
 
-from tests.support.console.browsing import a_console, mails
-from tests.support.house import a_house, person, strong_key
+from tests.support.console.browsing import mails, running_console
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import registration, take
-from tests.support.series.priced_dates import PRICED, TIMES, a_course, balances
-from tests.support.series.series import a_series
+from tests.support.series.date_changes import registration, submit_date_change
+from tests.support.series.priced_dates import PRICED, TIMES, balances, book_priced_dates
+from tests.support.series.series import create_weekly_series
 from tests.support.series.series import dates as dates_of
 
 
 async def test_one_payment_is_split_across_all_dates_with_one_mail():
-    async with a_house(partitions=3) as house:
-        created, ids = await a_course(house)
-        before, path = len(mails(house)), f"/v1/registrations/{ids[1]}/dates/payments"
+    async with running_platform(partitions=3) as platform:
+        created, ids = await book_priced_dates(platform)
+        before, path = len(mails(platform)), f"/v1/registrations/{ids[1]}/dates/payments"
         key = {"idempotency-key": strong_key()}
         for _ in range(2):  # a repeated request records nothing again
-            paid = await house.organizer.post(path, json={"amount_minor": 6000}, headers=key)
+            paid = await platform.organizer.post(path, json={"amount_minor": 6000}, headers=key)
             assert (paid.status_code, paid.json()["due_minor"]) == (200, 1500), paid.text
-        assert await balances(house, ids) == [2500, 2500, 1000]
-        rest = await house.organizer.post(path, json={"amount_minor": 1600})
+        assert await balances(platform, ids) == [2500, 2500, 1000]
+        rest = await platform.organizer.post(path, json={"amount_minor": 1600})
         assert rest.json()["due_minor"] == 0
-        assert await balances(house, ids) == [2500, 2600, 2500], "the addressed registration gets the excess"
+        assert await balances(platform, ids) == [2500, 2600, 2500], (
+            "the addressed registration gets the excess"
+        )
         listed = [
-            (await house.organizer.get(f"/v1/events/{item['event']}/payments")).json()["items"]
+            (await platform.organizer.get(f"/v1/events/{item['event']}/payments")).json()["items"]
             for item in created["dates"]
         ]
         assert sum(item["amount_minor"] for items in listed for item in items) == 7600
-        new_mails = [mail for _, mail in mails(house)[before:]]
+        new_mails = [mail for _, mail in mails(platform)[before:]]
         assert [mail["subject"].startswith("Payment received: ") for mail in new_mails] == [True, True]
         assert "To pay: €15" in new_mails[0].get_body(("plain",)).get_content()
-        history = (await house.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
+        history = (await platform.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
         (entry,) = [item for item in history if item.get("amount_minor")]
         assert (entry["amount_minor"], entry["by"]) == (2500, "organizer")
 
 
 async def test_manual_refund_is_split_across_dates_starting_with_amounts_owed():
-    async with a_house() as house:
-        _, ids = await a_course(house)
+    async with running_platform() as platform:
+        _, ids = await book_priced_dates(platform)
         path = f"/v1/registrations/{ids[0]}/dates/payments"
-        assert (await house.organizer.post(path, json={"amount_minor": 7500})).status_code == 200
-        await house.organizer.post(f"/v1/registrations/{ids[1]}/cancel", json={})
-        await house.organizer.post(f"/v1/registrations/{ids[1]}/money-returns", json={})
-        refund = await house.organizer.post(path, json={"amount_minor": -3000})
+        assert (await platform.organizer.post(path, json={"amount_minor": 7500})).status_code == 200
+        await platform.organizer.post(f"/v1/registrations/{ids[1]}/cancel", json={})
+        await platform.organizer.post(f"/v1/registrations/{ids[1]}/money-returns", json={})
+        refund = await platform.organizer.post(path, json={"amount_minor": -3000})
         assert refund.status_code == 200, refund.text
-        assert await balances(house, ids) == [2500, 0, 2000]
-        refused = await house.organizer.post(path, json={"amount_minor": -4600})
+        assert await balances(platform, ids) == [2500, 0, 2000]
+        refused = await platform.organizer.post(path, json={"amount_minor": -4600})
         assert refused.status_code == 422, refused.text
-        assert await balances(house, ids) == [2500, 0, 2000], "a refused refund changes nothing"
+        assert await balances(platform, ids) == [2500, 0, 2000], "a refused refund changes nothing"
 
 
 async def test_door_payment_covers_all_dates_and_is_idempotent_and_reversible():
-    async with a_house() as house:
-        created, ids = await a_course(house)
+    async with running_platform() as platform:
+        created, ids = await book_priced_dates(platform)
         event = created["dates"][0]["event"]
-        door = house.client(await house.new_key("door"))
+        door = platform.client(await platform.new_key("door"))
         (ticket,) = (await door.get(f"/v1/events/{event}/check-ins")).json()["tickets"]
         assert (ticket["due_minor"], ticket["dates_due_minor"]) == (2500, 7500)
         body = {"registration": ids[0], "amount_minor": 7500, "all_dates": True}
         for _ in range(2):
             paid = await door.post(f"/v1/events/{event}/door-payments", json=body | {"scan_id": "one"})
             assert (paid.status_code, paid.json()["due_minor"]) == (200, 0), paid.text
-        assert await balances(house, ids) == [2500] * 3
+        assert await balances(platform, ids) == [2500] * 3
         again = await door.post(f"/v1/events/{event}/door-payments", json=body | {"scan_id": "two"})
         assert again.status_code == 422, "nothing is owed any more"
         undone = body | {"scan_id": "three", "undo": True}
         assert (await door.post(f"/v1/events/{event}/door-payments", json=undone)).json()["due_minor"] == 2500
-        assert await balances(house, ids) == [0, 0, 0]
+        assert await balances(platform, ids) == [0, 0, 0]
 
 
 async def test_link_of_any_date_cancels_all_dates_with_one_mail():
-    async with a_house() as house:
-        created, ids = await a_course(house)
-        before, link = len(mails(house)), created["dates"][1]["link"]
+    async with running_platform() as platform:
+        created, ids = await book_priced_dates(platform)
+        before, link = len(mails(platform)), created["dates"][1]["link"]
         key = {"idempotency-key": strong_key()}
-        cancelled = await house.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
+        cancelled = await platform.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
         assert cancelled.status_code == 200, cancelled.text
         views = [
-            (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()
+            (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()
             for registration_id in ids
         ]
         assert [view["registration"]["status"] for view in views] == ["cancelled"] * 3
-        ((_, mail),) = mails(house)[before:]
+        ((_, mail),) = mails(platform)[before:]
         assert mail["subject"].startswith("Order cancelled: ")
         assert "3 dates" in mail.get_body(("plain",)).get_content()
-        again = await house.public.post(
+        again = await platform.public.post(
             f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": strong_key()}
         )
         assert again.status_code == 409
 
 
 async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
-    async with a_console() as (house, _, browser):
+    async with running_console() as (platform, _, browser):
         member = await browser()
-        event = await house.open_event(**TIMES, **PRICED)
-        series = await a_series(house, event=event, changeable_until=24)
-        events = [date["event"] for date in await dates_of(house, series)]
-        created = (await book(house, booking(events[:3], payment="at_door"))).json()["dates"]
-        moved = await take(house, created[1]["link"], events[4])
+        event = await platform.open_event(**TIMES, **PRICED)
+        series = await create_weekly_series(platform, event=event, changeable_until=24)
+        events = [date["event"] for date in await dates_of(platform, series)]
+        created = (await book(platform, booking(events[:3], payment="at_door"))).json()["dates"]
+        moved = await submit_date_change(platform, created[1]["link"], events[4])
         new = moved.headers["location"].split("/r/")[1].partition("?")[0]
         links = [created[0]["link"], created[2]["link"], new]
         for link in links:
-            page = (await house.public.get(f"/r/{link}?all=1")).text
+            page = (await platform.public.get(f"/r/{link}?all=1")).text
             part = re.search(r"Booked together.*?</section>", page, re.DOTALL)[0]
             assert re.findall(r'href="/r/(\w+)', part) == [
                 other_link for other_link in links if other_link != link
             ]
             assert "€75<" in part
-        ids = [(await registration(house, link))["id"] for link in links]
+        ids = [(await registration(platform, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
         page = await member.open(path)
         assert re.findall(r'<li>\s*<div>\s*<a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
         result_page = await member.send({"action": "paid_all", "amount": "75.00"})
         assert ("Saved." in result_page, "Only this date has changed" in result_page) == (True, False)
-        assert await balances(house, ids) == [2500] * 3
+        assert await balances(platform, ids) == [2500] * 3
 
 
 async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
-    async with a_house() as house:
-        event = await house.open_event(**TIMES, **PRICED, returning=True)
+    async with running_platform() as platform:
+        event = await platform.open_event(**TIMES, **PRICED, returning=True)
         endless = {"event": event, "rule": "FREQ=WEEKLY", "only_together": True}
-        refused = (await house.organizer.post("/v1/series", json=endless)).json()
+        refused = (await platform.organizer.post("/v1/series", json=endless)).json()
         assert refused["errors"][0]["field"] == "/only_together"
-        series = await a_series(house, event=event, only_together=True)
-        events = [date["event"] for date in await dates_of(house, series)]
-        alone = await house.register(events[1])
+        series = await create_weekly_series(platform, event=event, only_together=True)
+        events = [date["event"] for date in await dates_of(platform, series)]
+        alone = await platform.register(events[1])
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
-        assert (await book(house, booking(events[1:], payment="at_door"))).status_code == 409
-        date_page = (await house.public.get(f"/e/{events[1]}")).text
+        assert (await book(platform, booking(events[1:], payment="at_door"))).status_code == 409
+        date_page = (await platform.public.get(f"/e/{events[1]}")).text
         assert ("All dates are booked together." in date_page, "See the whole course" in date_page) == (
             True,
             True,
         )
-        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
+        assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
         page = f"/e/acme/{series}/dates"
-        html = (await house.public.get(page)).text
+        html = (await platform.public.get(page)).text
         assert (re.findall(r'name="d\.(\w+)"', html), "checkbox" in html) == (events, False)
         assert "€150" in html, "the price of the course"
         form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{event_id}": "1" for event_id in events}
-        booked = await house.public.post(page, data=form | {"payment": "at_door"})
+        booked = await platform.public.post(page, data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
-        registration_page = (await house.public.get(booked.headers["location"])).text
+        registration_page = (await platform.public.get(booked.headers["location"])).text
         assert ("Give back all dates" in registration_page, "Give back ticket" in registration_page) == (
             True,
             False,
         )
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
-        single = await house.public.post(f"/v1/registrations/{link}/cancel", json={})
+        single = await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
-        cancelled = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
-        assert "Your dates are cancelled." in (await house.public.get(cancelled.headers["location"])).text
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())).is_success
-        assert (await house.public.get(f"/e/acme/{series}")).status_code == 200
+        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        assert "Your dates are cancelled." in (await platform.public.get(cancelled.headers["location"])).text
+        assert (
+            await platform.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())
+        ).is_success
+        assert (await platform.public.get(f"/e/acme/{series}")).status_code == 200

@@ -4,7 +4,7 @@ import icalendar
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.subscriptions import MASSAGE, STANDARD, YOGA, slot_row, three_dates
 
@@ -21,10 +21,10 @@ def entries(calendar):
 
 async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets():
     """The events begin at 19:00, the entry is at 19:20, and the massage at 19:40."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         programme = [slot_row("entry", "std"), slot_row("massage", "massage")]
         _, events = await three_dates(
-            house, pools=YOGA["pools"], categories=[STANDARD, MASSAGE], programme=programme
+            platform, pools=YOGA["pools"], categories=[STANDARD, MASSAGE], programme=programme
         )
         seat = {
             "category": "std",
@@ -32,30 +32,30 @@ async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets(
             "timed_addons": [{"category": "massage", "slot": "massage/3"}],
         }
         body = booking([], dates=[{"event": event, "seats": [seat]} for event in events])
-        links = [date["link"] for date in (await book(house, body)).json()["dates"]]
-        ((_, mail),) = mails(house)
+        links = [date["link"] for date in (await book(platform, body)).json()["dates"]]
+        ((_, mail),) = mails(platform)
         for text in bodies(mail):
             assert [text.count(time) for time in ("19:00", "19:20", "19:40")] == [0, 3, 3]
-        assert "19:00" not in (await house.public.get(f"/r/{links[0]}")).text
+        assert "19:00" not in (await platform.public.get(f"/r/{links[0]}")).text
         (file,) = mail.iter_attachments()
-        downloads = [(await house.public.get(f"/r/{link}/calendar.ics")).text for link in links]
+        downloads = [(await platform.public.get(f"/r/{link}/calendar.ics")).text for link in links]
         assert entries(file.get_content()) == [entry for download in downloads for entry in entries(download)]
         assert [start.minute for _, start, _ in entries(file.get_content())] == [20, 40] * 3
 
 
 @pytest.mark.parametrize(("kind", "payment"), [("confirmed", "at_door"), ("held", "transfer")])
 async def test_custom_template_lists_all_dates_and_applies_only_to_its_language(kind, payment):
-    async with a_house() as house:
+    async with running_platform() as platform:
         text = "Hello {{ name }}, the door code is 4711.\n{{ seats }}\n{{ link }} {{ deadline }}"
-        saved = await house.organizer.put(
+        saved = await platform.organizer.put(
             f"/v1/templates/{kind}/en", json={"subject": "Welcome: {{ title }}", "text": text}
         )
         assert saved.is_success, saved.text
-        _, events = await three_dates(house, title="Yoga")
+        _, events = await three_dates(platform, title="Yoga")
         for locale in "en", "de":
             contact = {"name": "Ada & Bo", "email": f"{locale}@example.org", "locale": locale}
-            assert (await book(house, booking(events, contact=contact, payment=payment))).is_success
-        (_, english), (_, german) = mails(house)
+            assert (await book(platform, booking(events, contact=contact, payment=payment))).is_success
+        (_, english), (_, german) = mails(platform)
         assert english["subject"] == "Welcome: Yoga"
         for body, name in zip(bodies(english), ("Ada & Bo", "Ada &amp; Bo"), strict=True):
             assert all(
@@ -68,11 +68,13 @@ async def test_custom_template_lists_all_dates_and_applies_only_to_its_language(
 
 async def test_a_booking_with_an_event_that_needs_approval_is_refused():
     """Bookings made by the organizer need no approval."""
-    async with a_house() as house:
-        events = await open_dates(house, [3]) + await open_dates(house, [3], "jury", needs_approval=True)
-        refused = await book(house, booking(events))
+    async with running_platform() as platform:
+        events = await open_dates(platform, [3]) + await open_dates(
+            platform, [3], "jury", needs_approval=True
+        )
+        refused = await book(platform, booking(events))
         assert refused.json()["type"].endswith("dates_refused")
         assert [error["field"] for error in refused.json()["errors"]] == ["/dates/1"]
-        assert (mails(house), (await house.ledger.event(events[0])).pools[0].taken) == ([], 0)
-        added = await house.organizer.post("/v1/bookings", json=booking(events))
+        assert (mails(platform), (await platform.ledger.event(events[0])).pools[0].taken) == ([], 0)
+        added = await platform.organizer.post("/v1/bookings", json=booking(events))
         assert [date["status"] for date in added.json()["dates"]] == ["confirmed"] * 2

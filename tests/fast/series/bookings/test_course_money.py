@@ -8,15 +8,15 @@ from datetime import date
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.console.browsing import a_console, mails
-from tests.support.house import strong_key
-from tests.support.invoices.bookings import a_course, invoices
+from tests.support.console.browsing import mails, running_console
+from tests.support.invoices.bookings import book_paid_dates, invoices
 from tests.support.invoices.business import SELLER, sheets_of_month
-from tests.support.payments.shop import a_shop, eventually
-from tests.support.series.course_transfers import a_school, booked, reference_on
+from tests.support.payments.shop import eventually, online_shop
+from tests.support.platform import strong_key
+from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
 from tests.support.series.priced_dates import PRICED
-from tests.support.series.series import jump
-from tests.support.site.order_page import give_back_offer, sums, words_on
+from tests.support.series.series import advance_clock_to
+from tests.support.site.order_page import cancellation_amounts, sums, words_on
 from veltrix.domain import limits
 from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formatter import Formatter
@@ -24,70 +24,70 @@ from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
-HALF = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
+HALF_REFUND_TERMS = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
 ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
 @pytest.fixture(autouse=True)
-def _corrected_soon(monkeypatch):
+def _short_invoice_correction_delay(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.5)
 
 
-async def paid(house, euros, rules=HALF, **form_fields):
+async def book_and_pay(platform, euros, rules=HALF_REFUND_TERMS, **form_fields):
     """Book six dates at €25 each and pay `euros` by bank transfer.
 
     Return the page path, the registration ids, the first date's payment desk and the payment reference.
     """
-    page_path, ids, desk = await booked(house, rules, **form_fields)
-    reference = reference_on((await house.public.get(page_path)).text)
+    page_path, ids, desk = await book_course_by_transfer(platform, rules, **form_fields)
+    reference = reference_on((await platform.public.get(page_path)).text)
     if euros:
         await desk.send(f"{reference};{euros},00")
     return page_path.partition("?")[0], ids, desk, reference
 
 
-async def given_back(house, page_path):
+async def cancel_course(platform, page_path):
     """Cancel all dates as the buyer and return the totals on the registration page."""
-    await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
-    return sums((await house.public.get(page_path)).text)
+    await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+    return sums((await platform.public.get(page_path)).text)
 
 
-async def invoiced(house, first, total_minor):
+async def wait_for_invoice(platform, first, total_minor):
     """Wait until the current invoice has this total, and return the invoice."""
 
     async def has_total():
-        return (await invoices(house, first))[-1] == (False, total_minor)
+        return (await invoices(platform, first))[-1] == (False, total_minor)
 
     await eventually(has_total)
-    return (await house.service.base.ports.queries.registration(first)).invoices[-1]
+    return (await platform.service.base.ports.queries.registration(first)).invoices[-1]
 
 
-async def move(house, registration, day):
+async def move(platform, registration, day):
     """Move the date of a registration to another day."""
-    event = (await house.service.base.ports.queries.registration(registration)).event
+    event = (await platform.service.base.ports.queries.registration(registration)).event
     times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
-    assert (await house.organizer.patch(f"/v1/events/{event}", json=times)).is_success
+    assert (await platform.organizer.patch(f"/v1/events/{event}", json=times)).is_success
 
 
-def kept_on(page):
+def keepable_amount(page):
     """Return the amount that the console offers to keep."""
     return re.search(r'name="amount" value="([^"]+)">\s*<input[^>]*>\s*<button[^>]*value="keep_all"', page)[1]
 
 
-def last_mail(house):
+def last_mail(platform):
     """Return the text of the newest mail about several dates."""
-    return " ".join(mails(house)[-1][1].get_body(("plain",)).get_content().split())
+    return " ".join(mails(platform)[-1][1].get_body(("plain",)).get_content().split())
 
 
 async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(monkeypatch):
-    async with a_school() as house:
-        page_path, ids, _, _ = await paid(house, 150, invoice="true")
-        days = [line.day for line in (await invoiced(house, ids[0], 15000)).lines]
-        queries = house.service.base.ports.queries
+    async with invoicing_platform() as platform:
+        page_path, ids, _, _ = await book_and_pay(platform, 150, invoice="true")
+        days = [line.day for line in (await wait_for_invoice(platform, ids[0], 15000)).lines]
+        queries = platform.service.base.ports.queries
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
-        await given_back(house, page_path)
-        await move(house, ids[0], "2031-03-19")
-        await move(house, ids[1], "2031-03-26")
-        reconciler, first = house.service.base.billing.reconciler, await queries.registration(ids[0])
+        await cancel_course(platform, page_path)
+        await move(platform, ids[0], "2031-03-19")
+        await move(platform, ids[1], "2031-03-26")
+        reconciler, first = platform.service.base.billing.reconciler, await queries.registration(ids[0])
 
         async def is_outdated():
             return (
@@ -99,84 +99,89 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
             return not await is_outdated()
 
         await eventually(is_corrected)
-        assert [line.day for line in (await invoiced(house, ids[0], 7500)).lines] == days
-        await move(house, ids[2], "2031-04-02")
+        assert [line.day for line in (await wait_for_invoice(platform, ids[0], 7500)).lines] == days
+        await move(platform, ids[2], "2031-04-02")
         assert not await is_outdated()
-        assert len(await invoices(house, ids[0])) == 3
+        assert len(await invoices(platform, ids[0])) == 3
 
 
 @pytest.mark.parametrize(("euros", "kept", "back"), [(60, "€60.00", None), (85, "€75.00", "€10.00")])
 async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(euros, kept, back):
-    async with a_school() as house:
-        page_path, ids, _, _ = await paid(house, euros, invoice="true")
-        offer = await give_back_offer(house, page_path)
+    async with invoicing_platform() as platform:
+        page_path, ids, _, _ = await book_and_pay(platform, euros, invoice="true")
+        offer = await cancellation_amounts(platform, page_path)
         assert (offer["Fee"], offer.get("You get back")) == (kept, back)
-        totals = await given_back(house, page_path)
+        totals = await cancel_course(platform, page_path)
         assert (totals["Fee"], totals.get("You get back")) == (kept, back)
-        assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(house)
-        await invoiced(house, ids[0], min(euros, 75) * 100)
-        assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
+        assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(platform)
+        await wait_for_invoice(platform, ids[0], min(euros, 75) * 100)
+        assert [row[-1] for row in (await sheets_of_month(platform))[2][4:]] == [0, 0, max(0, euros - 75), 0]
 
 
 @pytest.mark.parametrize(("more_minor", "back"), [(0, "€123.45"), (310, "€126.55")])
 async def test_refund_matches_the_amount_shown_before_cancelling(more_minor, back):
     """Half of six times €41.15 is rounded once. An overpayment is refunded too."""
-    async with a_school() as house:
+    async with invoicing_platform() as platform:
         ticket = PRICED["categories"][0]
         odd = [ticket | {"price": {"amount_minor": 4115, "currency": "EUR"}}]
-        page_path, ids, _, _ = await paid(house, 0, HALF | {"categories": odd}, invoice="true")
+        page_path, ids, _, _ = await book_and_pay(
+            platform, 0, HALF_REFUND_TERMS | {"categories": odd}, invoice="true"
+        )
         money = {"amount_minor": 24690 + more_minor}
-        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
-        assert (await give_back_offer(house, page_path))["You get back"] == back
-        totals = await given_back(house, page_path)
+        await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
+        assert (await cancellation_amounts(platform, page_path))["You get back"] == back
+        totals = await cancel_course(platform, page_path)
         assert (totals["Fee"], totals["You get back"]) == ("€123.45", back)
-        await invoiced(house, ids[0], 12345)
+        await wait_for_invoice(platform, ids[0], 12345)
 
 
 async def test_previously_retained_fee_is_excluded_from_the_refund():
-    async with a_school() as house:
-        page_path, ids, _, _ = await paid(house, 300, seats="2")
+    async with invoicing_platform() as platform:
+        page_path, ids, _, _ = await book_and_pay(platform, 300, seats="2")
         first = f"/v1/registrations/{ids[0]}"
-        seat = (await house.service.base.ports.queries.registration(ids[0])).seats[-1].number
+        seat = (await platform.service.base.ports.queries.registration(ids[0])).seats[-1].number
         for path, body in (
             ("cancel", {"seat": seat}),
             ("money-returns", {"keep": True}),
             ("payments", {"amount_minor": -1250}),
         ):
-            response = await house.organizer.post(f"{first}/{path}", json=body)
+            response = await platform.organizer.post(f"{first}/{path}", json=body)
             assert response.is_success, response.text
-        assert await give_back_offer(house, page_path) == {"You get back": "€137.50", "Fee": "€137.50"}
-        assert (await given_back(house, page_path))["You get back"] == "€137.50"
+        assert await cancellation_amounts(platform, page_path) == {
+            "You get back": "€137.50",
+            "Fee": "€137.50",
+        }
+        assert (await cancel_course(platform, page_path))["You get back"] == "€137.50"
 
 
 async def test_page_shows_the_due_date_of_the_corrected_invoice():
-    async with a_school() as house:
-        jump(house, "2031-01-10T12:00")
-        page_path, ids, _, _ = await paid(house, 0, invoice="true")
-        before = await invoiced(house, ids[0], 15000)
-        jump(house, "2031-01-12T12:00")
-        await house.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
-        due = (await invoiced(house, ids[0], 12500)).due
+    async with invoicing_platform() as platform:
+        advance_clock_to(platform, "2031-01-10T12:00")
+        page_path, ids, _, _ = await book_and_pay(platform, 0, invoice="true")
+        before = await wait_for_invoice(platform, ids[0], 15000)
+        advance_clock_to(platform, "2031-01-12T12:00")
+        await platform.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
+        due = (await wait_for_invoice(platform, ids[0], 12500)).due
         assert due != before.due
-        day = Formatter("en", house.clock.now_ms()).day(date.fromisoformat(due))
-        assert f"Please transfer €125 by {day}<" in (await house.public.get(page_path)).text
+        day = Formatter("en", platform.clock.now_ms()).day(date.fromisoformat(due))
+        assert f"Please transfer €125 by {day}<" in (await platform.public.get(page_path)).text
 
 
 async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
-    async with a_console() as (house, _, browser):
-        page_path, ids, _, _ = await paid(house, 150)
+    async with running_console() as (platform, _, browser):
+        page_path, ids, _, _ = await book_and_pay(platform, 150)
         member, now_ms = await browser(), wall_clock.now_ms()
-        jump(house, "2031-03-20T12:00")
-        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
-        page = (await house.public.get(f"{page_path}?all=1")).text
+        advance_clock_to(platform, "2031-03-20T12:00")
+        await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
+        page = (await platform.public.get(f"{page_path}?all=1")).text
         cancelled_section = page.partition("Cancelled dates")[2].partition("</section>")[0]
         assert (cancelled_section.count('href="/r/'), sums(cancelled_section)) == (
             5,
             {"Not decided yet": "€125.00"},
         )
-        assert (await house.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
+        assert (await platform.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         wall_clock.move_to(now_ms)  # otherwise the console session would have expired
-        second = (await house.service.base.ports.queries.registration(ids[1])).event
+        second = (await platform.service.base.ports.queries.registration(ids[1])).event
         page = await member.open(f"/console/events/{second}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
         assert "€125.00" in await member.open(link)
@@ -184,71 +189,76 @@ async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
 
 @pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
 async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(before, late):
-    async with a_console() as (house, _, browser):
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        page_path, ids, desk, reference = await paid(house, before, invoice="true")
-        await given_back(house, page_path)
+    async with running_console() as (platform, _, browser):
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        page_path, ids, desk, reference = await book_and_pay(platform, before, invoice="true")
+        await cancel_course(platform, page_path)
 
         async def corrected():
-            return len(await invoices(house, ids[0])) > 1
+            return len(await invoices(platform, ids[0])) > 1
 
         await eventually(corrected)
-        await move(house, ids[-1], "2031-04-23")
+        await move(platform, ids[-1], "2031-04-23")
         await desk.send(f"{reference} late;{late},00")
         (question,) = await desk.questions()
         assert (await desk.answer(question)).is_success
-        assert "23 April" not in last_mail(house), "the date was moved after the cancellation"
-        page = (await house.public.get(page_path)).text
+        assert "23 April" not in last_mail(platform), "the date was moved after the cancellation"
+        page = (await platform.public.get(page_path)).text
         assert ("For all 6 dates" in page, "not decided yet" in page) == (True, True)
         assert sums(page)["You get back"] == "€25.00"
-        member, mail_count = await browser(), len(mails(house))
-        series = (await house.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
+        member, mail_count = await browser(), len(mails(platform))
+        series = (await platform.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
         assert words_on(page).endswith(f"Of which undecided €{75 - before}")
         page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert "for all dates" in page
-        assert kept_on(page) == f"{75 - before}.00"
-        await member.send({"action": "keep_all", "amount": kept_on(page)})
-        assert "for all dates that were cancelled together" in member.asked
-        totals = sums((await house.public.get(page_path)).text)
+        assert keepable_amount(page) == f"{75 - before}.00"
+        await member.send({"action": "keep_all", "amount": keepable_amount(page)})
+        assert "for all dates that were cancelled together" in member.confirmation
+        totals = sums((await platform.public.get(page_path)).text)
         assert totals == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
-        assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(house)
-        assert (len(mails(house)), "23 April" in last_mail(house)) == (mail_count + 1, False)
-        assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
-        assert len(await invoices(house, ids[0])) == (5 if before else 3)
+        assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(platform)
+        assert (len(mails(platform)), "23 April" in last_mail(platform)) == (mail_count + 1, False)
+        assert (await wait_for_invoice(platform, ids[0], 7500)).ends == "2031-04-22"
+        assert len(await invoices(platform, ids[0])) == (5 if before else 3)
 
 
 @pytest.mark.parametrize(("keep", "back"), [(True, "€10.00"), (False, "€85.00")])
 async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(keep, back):
-    async with a_console() as (house, _, browser):
-        page_path, ids, desk, _ = await paid(house, 85)
-        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
+    async with running_console() as (platform, _, browser):
+        page_path, ids, desk, _ = await book_and_pay(platform, 85)
+        await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         member = await browser()
         page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert ("Refund €75, or keep it?" in page, "€10 was promised" in page) == (True, True)
         if keep:
-            await member.send({"action": "keep_all", "amount": kept_on(page)})
-            assert member.asked.startswith("Keep €75 of what Ada")
+            await member.send({"action": "keep_all", "amount": keepable_amount(page)})
+            assert member.confirmation.startswith("Keep €75 of what Ada")
         else:
-            assert (await house.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")).is_success
-        assert sums((await house.public.get(page_path)).text)["You get back"] == back
+            assert (
+                await platform.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")
+            ).is_success
+        assert sums((await platform.public.get(page_path)).text)["You get back"] == back
         await member.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
-        assert (f"{back[:-3]} " in member.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (
+        assert (
+            f"{back[:-3]} " in member.confirmation,
+            f"been refunded {back[:-3]} " in last_mail(platform),
+        ) == (
             True,
             True,
         )
-        assert "You get back" not in sums((await house.public.get(page_path)).text)
+        assert "You get back" not in sums((await platform.public.get(page_path)).text)
 
 
 @pytest.mark.parametrize(("euros", "back"), [(150, 75), (110, 35)])
 async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, back):
-    async with a_console() as (house, _, browser):
-        page_path, ids, desk, reference = await paid(house, euros)
-        await given_back(house, page_path)
+    async with running_console() as (platform, _, browser):
+        page_path, ids, desk, reference = await book_and_pay(platform, euros)
+        await cancel_course(platform, page_path)
         assert "/payments/refunds" in await (await browser()).open(f"/console/events/{desk.event}/payments")
-        await house.public.post(f"{page_path}/refund-account", data=ACCOUNT)
-        first, api = f"/v1/events/{desk.event}", house.organizer
-        fifth = "/v1/events/" + (await house.service.base.ports.queries.registration(ids[4])).event
+        await platform.public.post(f"{page_path}/refund-account", data=ACCOUNT)
+        first, api = f"/v1/events/{desk.event}", platform.organizer
+        fifth = "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
         for path in (first, fifth):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
             assert (row["amount_minor"], row["account"]) == (back * 100, ACCOUNT)
@@ -257,19 +267,25 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, bac
         assert (await api.post(f"{fifth}/refund-files")).json()["type"].endswith("no_refund_by_file")
         xml = (await api.get(f"{first}/refund-files/{file['id']}")).text
         assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == ([f"{back}.00"], True)
-        mail_count = len(mails(house))
+        mail_count = len(mails(platform))
         for _ in range(2):
             assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
-        assert sums((await house.public.get(page_path)).text)["Refunded"] == f"€{back}.00"
-        assert (len(mails(house)), f"been refunded €{back} " in last_mail(house)) == (mail_count + 1, True)
-        assert [row[-1] for row in (await sheets_of_month(house))[1]] == [euros, -back]
+        assert sums((await platform.public.get(page_path)).text)["Refunded"] == f"€{back}.00"
+        assert (len(mails(platform)), f"been refunded €{back} " in last_mail(platform)) == (
+            mail_count + 1,
+            True,
+        )
+        assert [row[-1] for row in (await sheets_of_month(platform))[1]] == [euros, -back]
 
 
 async def test_series_money_and_cancellation_pages_show_totals():
-    async with a_console() as (house, _, browser):
-        _, ids, _, _ = await paid(house, 85)
-        second = (await house.service.base.ports.queries.registration(ids[1])).event
-        member, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
+    async with running_console() as (platform, _, browser):
+        _, ids, _, _ = await book_and_pay(platform, 85)
+        second = (await platform.service.base.ports.queries.registration(ids[1])).event
+        member, series = (
+            await browser(),
+            (await platform.organizer.get("/v1/series")).json()["items"][0]["id"],
+        )
         page = await member.open(f"/console/series/{series}/money")
         assert ("€85<" in page, "€65<" in page) == (True, True)
         page = await member.open(f"/console/series/{series}/later?what=cancel&event={second}")
@@ -277,24 +293,24 @@ async def test_series_money_and_cancellation_pages_show_totals():
 
 
 async def test_one_decision_refunds_a_card_payment_for_all_dates():
-    async with a_shop(partitions=3) as (house, provider, _):
-        links = await a_course(house, provider)
-        first = (await house.public.get(f"/v1/registrations/{links[0]}")).json()["registration"]["id"]
+    async with online_shop(partitions=3) as (platform, provider, _):
+        links = await book_paid_dates(platform, provider)
+        first = (await platform.public.get(f"/v1/registrations/{links[0]}")).json()["registration"]["id"]
         dates = f"/v1/registrations/{first}/dates"
-        refund = (await house.organizer.post(f"{dates}/cancel")).json()["refund"]
+        refund = (await platform.organizer.post(f"{dates}/cancel")).json()["refund"]
         assert refund == {"refund_minor": 7500, "undecided": True, "keepable_minor": 7500, "online": True}
-        assert (await house.organizer.post(f"{dates}/money-returns")).is_success
-        assert "€75 will be refunded to the card" in last_mail(house)
+        assert (await platform.organizer.post(f"{dates}/money-returns")).is_success
+        assert "€75 will be refunded to the card" in last_mail(platform)
 
         async def is_refunded():
-            return "refund" not in (await house.organizer.get(dates)).json()
+            return "refund" not in (await platform.organizer.get(dates)).json()
 
         await eventually(is_refunded)
 
 
 async def test_dates_that_are_over_are_not_offered_for_cancelling():
-    async with a_console() as (house, _, browser):
-        _, ids, desk = await booked(house)
+    async with running_console() as (platform, _, browser):
+        _, ids, desk = await book_course_by_transfer(platform)
         path = f"/console/events/{desk.event}/people/{ids[0]}"
         assert "Cancel all dates" in await (await browser()).open(path)
         wall_clock.move_to("2031-06-01T12:00", "UTC")

@@ -11,108 +11,110 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
-from tests.support.house import EVENT, a_house, notices_of, strong_key
-from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
+from tests.support.platform import EVENT, notices_of, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.courses import ADA, a_course, hidden
-from tests.support.series.date_changes import registration, take
+from tests.support.series.courses import ADA, create_course_series, hidden_inputs
+from tests.support.series.date_changes import registration, submit_date_change
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series, settled
+from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.series.series import dates as dates_of
-from tests.support.site.order_page import give_back_offer, read, sums, words_on
+from tests.support.site.order_page import cancellation_amounts, read, sums, words_on
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-async def priced(house, event, price_minor):
-    tickets = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+async def set_price(platform, event, price_minor):
+    tickets = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
     tickets[0]["price"]["amount_minor"] = price_minor
-    changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": tickets})
+    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": tickets})
     assert changed.status_code == 200, changed.text
 
 
 async def test_total_adds_up_dates_with_different_prices():
-    async with a_house() as house:
-        series, events = await a_course(house)
-        await priced(house, events[-1], 10000)
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        await set_price(platform, events[-1], 10000)
         page = f"/e/acme/{series}/dates"
-        assert "€225" in (await house.public.get(page)).text, "the price of the course"
+        assert "€225" in (await platform.public.get(page)).text, "the price of the course"
         chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
-        html = (await house.public.get(page, params=chosen)).text
+        html = (await platform.public.get(page, params=chosen)).text
         assert "Total €225.00" in words_on(html)
         assert "1 × Standard, 6 dates €225.00 Total" in words_on(html)
         assert re.findall(r"<li>\s*([^<]+) · €100", html) == ["Tuesday 22\xa0April 2031, 19:00"]
-        booked = await house.public.post(page, data=hidden(html) | ADA)
-        assert "€225 " in (await house.public.get(booked.headers["location"])).text
+        booked = await platform.public.post(page, data=hidden_inputs(html) | ADA)
+        assert "€225 " in (await platform.public.get(booked.headers["location"])).text
 
 
 async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
-    async with a_house() as house:
-        series, events = await a_course(house)
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
         page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {"all": "1", "d.": "1"}
-        form = hidden((await house.public.get(page, params=chosen)).text) | ADA
+        form = hidden_inputs((await platform.public.get(page, params=chosen)).text) | ADA
         added = {"dates": ["2031-05-06T19:00"]}
-        assert (await house.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
-        await settled(house, series)
-        review = await house.public.post(page, data=form)
+        assert (await platform.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
+        await wait_for_series(platform, series)
+        review = await platform.public.post(page, data=form)
         assert (review.status_code, "Nothing is booked yet." in review.text) == (409, True)
         assert "Total €175.00" in words_on(review.text)
-        form = hidden(review.text) | ADA
-        await priced(house, events[0], 3000)
-        review = await house.public.post(page, data=form)
+        form = hidden_inputs(review.text) | ADA
+        await set_price(platform, events[0], 3000)
+        review = await platform.public.post(page, data=form)
         assert "Total €180.00" in words_on(review.text)
-        booked = await house.public.post(page, data=hidden(review.text) | ADA | {"key": strong_key()})
+        booked = await platform.public.post(
+            page, data=hidden_inputs(review.text) | ADA | {"key": strong_key()}
+        )
         assert booked.status_code == 303, booked.text
 
 
-async def a_draft_course(house, **changes):
+async def create_draft_course(platform, **changes):
     """Return a course whose first date is a draft."""
-    event = (await house.organizer.post("/v1/events", json=EVENT | TIMES | PRICED)).json()["id"]
-    series = await a_series(house, event=event, only_together=True, **changes)
-    return series, [item["event"] for item in await dates_of(house, series)]
+    event = (await platform.organizer.post("/v1/events", json=EVENT | TIMES | PRICED)).json()["id"]
+    series = await create_weekly_series(platform, event=event, only_together=True, **changes)
+    return series, [item["event"] for item in await dates_of(platform, series)]
 
 
 async def test_course_cannot_be_booked_while_only_one_date_is_open():
-    async with a_house() as house:
-        series, events = await a_draft_course(house)
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/open")).is_success
-        alone = await book(house, booking(events[:1], payment="at_door"))
+    async with running_platform() as platform:
+        series, events = await create_draft_course(platform)
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
+        alone = await book(platform, booking(events[:1], payment="at_door"))
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
-        assert (await house.register(events[0])).status_code == 409
-        page = (await house.public.get(f"/e/acme/{series}")).text
+        assert (await platform.register(events[0])).status_code == 409
+        page = (await platform.public.get(f"/e/acme/{series}")).text
         assert ("not on sale yet" in page, "Book the course" in page) == (True, False)
 
 
 async def test_course_cannot_be_booked_while_its_first_date_is_a_draft():
-    async with a_house() as house:
-        series, events = await a_draft_course(house, open=True)
-        partial_booking = await book(house, booking(events[1:], payment="at_door"))
+    async with running_platform() as platform:
+        series, events = await create_draft_course(platform, open=True)
+        partial_booking = await book(platform, booking(events[1:], payment="at_door"))
         assert (partial_booking.status_code, partial_booking.json()["type"][-13:]) == (409, "only_together")
-        assert (await book(house, booking(events, payment="at_door"))).status_code == 409
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/open")).is_success
-        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
-        created = await book(house, booking(events, "Bo", payment="at_door"))
+        assert (await book(platform, booking(events, payment="at_door"))).status_code == 409
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
+        assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
+        created = await book(platform, booking(events, "Bo", payment="at_door"))
         assert len(created.json()["dates"]) == len(events), created.text
 
 
 async def test_a_course_promises_refunds_only_until_it_begins():
-    async with a_house() as house:
+    async with running_platform() as platform:
         steps = [{"hours": 0, "percent": 100}]
-        series, events = await a_course(house, returning=True, refund_steps=steps)
+        series, events = await create_course_series(platform, returning=True, refund_steps=steps)
         chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
-        order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
-        booked = await house.public.post(f"/e/acme/{series}/dates", data=hidden(order) | ADA)
+        order = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
+        booked = await platform.public.post(f"/e/acme/{series}/dates", data=hidden_inputs(order) | ADA)
         registration_paths = re.findall(
-            r'href="(/r/\w+)', (await house.public.get(booked.headers["location"])).text
+            r'href="(/r/\w+)', (await platform.public.get(booked.headers["location"])).text
         )
         for page in (
             f"/e/{events[0]}",
             f"/e/{events[-1]}",
             *(f"{path}/cancel" for path in set(registration_paths)),
         ):
-            html = (await house.public.get(f"{page}?all=1")).text
+            html = (await platform.public.get(f"{page}?all=1")).text
             promised = set(re.findall(r"Full refund until ([^,]+), 19:00", html))
             assert promised == {"18\xa0March 2031"}, page
         assert order.count("Full refund until") == 1
@@ -120,33 +122,33 @@ async def test_a_course_promises_refunds_only_until_it_begins():
 
 async def test_cancelled_course_has_one_provider_refund_and_one_mail():
     steps = [{"hours": 0, "percent": 100}]
-    async with a_shop(returning=True, refund_steps=steps, **TIMES) as (house, provider, event):
-        series = await a_series(house, event=event, only_together=True)
-        events = [item["event"] for item in await dates_of(house, series)]
-        created = (await book(house, booking(events))).json()
-        payment = await begun(house, link := created["dates"][0]["link"])
+    async with online_shop(returning=True, refund_steps=steps, **TIMES) as (platform, provider, event):
+        series = await create_weekly_series(platform, event=event, only_together=True)
+        events = [item["event"] for item in await dates_of(platform, series)]
+        created = (await book(platform, booking(events))).json()
+        payment = await start_online_payment(platform, link := created["dates"][0]["link"])
         assert provider.pay(payment["id"])
-        await noticed(house, payment["id"])
+        await send_payment_webhook(platform, payment["id"])
 
         async def confirmation_mails():
-            return [mail for _, mail in mails(house) if "6 dates" in mail["subject"]]
+            return [mail for _, mail in mails(platform) if "6 dates" in mail["subject"]]
 
         await eventually(confirmation_mails)
-        before = len(mails(house))
-        cancelled = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        before = len(mails(platform))
+        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
         assert cancelled.status_code == 303, cancelled.text
 
         async def is_refunded():
             return (
-                sums((await house.public.get(cancelled.headers["location"])).text).get("Refunded")
+                sums((await platform.public.get(cancelled.headers["location"])).text).get("Refunded")
                 == "€150.00"
             )
 
         await eventually(is_refunded)
         assert [(len(page.refunds), page.refunded_minor) for page in provider.pages.values()] == [(1, 15000)]
-        ((_, mail),) = mails(house)[before:]
+        ((_, mail),) = mails(platform)[before:]
         assert "€150 will be refunded to the card" in mail.get_body(("plain",)).get_content()
-        page = (await house.public.get(cancelled.headers["location"])).text
+        page = (await platform.public.get(cancelled.headers["location"])).text
         assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
         assert re.findall(r"(€\S+) was refunded", page) == ["€150"]
         assert "For all 6 dates" in page
@@ -154,20 +156,20 @@ async def test_cancelled_course_has_one_provider_refund_and_one_mail():
 
 async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monkeypatch):
     """The provider refunds only once. If the refund later fails, the money for every date is owed again."""
-    async with a_shop(returning=True, refund_steps=[{"hours": 0, "percent": 100}], **TIMES) as shop:
-        house, provider, event = shop
-        series = await a_series(house, event=event, only_together=True)
+    async with online_shop(returning=True, refund_steps=[{"hours": 0, "percent": 100}], **TIMES) as shop:
+        platform, provider, event = shop
+        series = await create_weekly_series(platform, event=event, only_together=True)
         created = (
-            await book(house, booking([date["event"] for date in await dates_of(house, series)]))
+            await book(platform, booking([date["event"] for date in await dates_of(platform, series)]))
         ).json()
         links = [date["link"] for date in created["dates"]]
-        payment = (await begun(house, links[0]))["id"]
+        payment = (await start_online_payment(platform, links[0]))["id"]
         assert provider.pay(payment)
-        await noticed(house, payment)
+        await send_payment_webhook(platform, payment)
         (page,), refund = provider.pages.values(), provider.refund
 
         async def all_dates_have(paid_minor):
-            dates = [await registration(house, link) for link in links]
+            dates = [await registration(platform, link) for link in links]
             return all(date["payment"]["paid_minor"] == paid_minor for date in dates)
 
         async def lose_first_response(account, order):
@@ -178,24 +180,24 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
 
         await eventually(partial(all_dates_have, 2500))
         monkeypatch.setattr(provider, "refund", lose_first_response)
-        await house.public.post(f"/r/{links[0]}/dates/cancel", data={"key": strong_key()})
+        await platform.public.post(f"/r/{links[0]}/dates/cancel", data={"key": strong_key()})
         await eventually(partial(all_dates_have, 0))
         (name,) = page.refunds
         assert page.refunded_minor == 15000
         page.refunds[name] = ProviderRefund(name, RefundState.FAILED, "the card is closed")
-        await noticed(house, payment)
+        await send_payment_webhook(platform, payment)
         await eventually(partial(all_dates_have, 2500))
         assert list(page.refunds) == [name]
 
 
 async def test_course_mail_has_venue_payment_and_contact_details():
-    async with a_house() as house:
+    async with running_platform() as platform:
         about = {"contact": "clay@example.org", "imprint": "https://example.org/imprint"}
-        assert (await house.organizer.put("/v1/branding", json=about)).is_success
+        assert (await platform.organizer.put("/v1/branding", json=about)).is_success
         rule = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-        _, events = await a_course(house, venue="The old mill", **rule)
-        assert (await book(house, booking(events, payment="at_door"))).status_code == 200
-        ((_, mail),) = mails(house)
+        _, events = await create_course_series(platform, venue="The old mill", **rule)
+        assert (await book(platform, booking(events, payment="at_door"))).status_code == 200
+        ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
         for part in ("The old mill", "To pay at the door: €150", "Questions? Just reply."):
             assert part in text
@@ -204,28 +206,29 @@ async def test_course_mail_has_venue_payment_and_contact_details():
 
 
 async def test_cancelled_date_is_excluded_from_the_course_total():
-    async with a_house() as house:
-        _, events = await a_course(house)
+    async with running_platform() as platform:
+        _, events = await create_course_series(platform)
         links = [
-            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"]
+            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
-            assert "cancelled the date on Tuesday 18\xa0March 2031" in (await house.public.get(page)).text
-        assert "Your other dates are not affected." in (await house.public.get(f"/r/{links[0]}")).text
-        page = (await house.public.get(f"/r/{links[1]}")).text
+            assert "cancelled the date on Tuesday 18\xa0March 2031" in (await platform.public.get(page)).text
+        assert "Your other dates are not affected." in (await platform.public.get(f"/r/{links[0]}")).text
+        page = (await platform.public.get(f"/r/{links[1]}")).text
         assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", words_on(page)) == ["18 March"]
         assert ("€125" in page, "€150" in page, "Give back all dates" in page) == (True, False, True)
-        left = (await house.public.get(f"/v1/registrations/{links[1]}/dates")).json()
+        left = (await platform.public.get(f"/v1/registrations/{links[1]}/dates")).json()
         assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
         path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
-        assert (await house.organizer.post(path, json={"amount_minor": 2500})).is_success
-        page = (await house.public.get(f"/r/{links[1]}")).text
+        assert (await platform.organizer.post(path, json={"amount_minor": 2500})).is_success
+        page = (await platform.public.get(f"/r/{links[1]}")).text
         assert "All dates together: €125<" in page
         assert re.findall(r"€100 ([^<]+)", page) == ["to pay at the door for all dates"]
-        paid = (await house.organizer.post(path, json={"amount_minor": 10000})).json()
+        paid = (await platform.organizer.post(path, json={"amount_minor": 10000})).json()
         assert [item["due_minor"] for item in paid["dates"]] == [0] * 5
-        cancelled = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
         assert cancelled.status_code == 303, cancelled.text
 
 
@@ -234,12 +237,14 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
         {"key": key, "title": key.title(), "price": {"amount_minor": price_minor}}
         for key, price_minor in (("std", 2500), ("child", 1000))
     ]
-    async with a_house() as house:
+    async with running_platform() as platform:
         room = {"categories": kinds, "pools": [{"key": "main", "capacity": 2}]}
-        series = await a_series(house, event=await house.open_event(**TIMES, **(PRICED | room)))
-        events, page = [item["event"] for item in await dates_of(house, series)], f"/e/acme/{series}/dates"
-        assert (await house.register(events[0])).status_code == 201
-        assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await house.public.get(page)).text) == [
+        series = await create_weekly_series(
+            platform, event=await platform.open_event(**TIMES, **(PRICED | room))
+        )
+        events, page = [item["event"] for item in await dates_of(platform, series)], f"/e/acme/{series}/dates"
+        assert (await platform.register(events[0])).status_code == 201
+        assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await platform.public.get(page)).text) == [
             "std",
             "child",
         ]
@@ -248,102 +253,108 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
             ({f"d.{events[0]}": "1"}, "Tuesday 18\xa0March 2031, 19:00: only 1 left."),
             ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
         ):
-            html = (await house.public.get(page, params=chosen | other)).text
+            html = (await platform.public.get(page, params=chosen | other)).text
             assert (message in html, 'name="email"' in html) == (True, False)
-        html = (await house.public.get(page, params=chosen)).text
+        html = (await platform.public.get(page, params=chosen)).text
         assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(html)
         assert "Total €70.00" in words_on(html)
-        booked = await house.public.post(page, data=hidden(html) | ADA)
-        assert "All dates together: €70<" in (await house.public.get(booked.headers["location"])).text
+        booked = await platform.public.post(page, data=hidden_inputs(html) | ADA)
+        assert "All dates together: €70<" in (await platform.public.get(booked.headers["location"])).text
 
 
 async def test_course_refund_deadlines_count_from_the_first_date():
     steps = [{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}]
-    async with a_house() as house:
-        series, events = await a_course(house, returning=True, refund_steps=steps)
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform, returning=True, refund_steps=steps)
         chosen = {"n.std": "1"} | {f"d.{item}": "1" for item in events}
-        order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
+        order = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         links = [
-            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"]
+            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
         for html in (
             order,
-            *[(await house.public.get(item)).text for item in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")],
+            *[
+                (await platform.public.get(item)).text
+                for item in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")
+            ],
         ):
             assert re.findall(r"refund until (\d+)\sMarch", html) == ["11", "17"]
-        ids = [(await registration(house, item))["id"] for item in links]
-        paid = await house.organizer.post(
+        ids = [(await registration(platform, item))["id"] for item in links]
+        paid = await platform.organizer.post(
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
         )
         assert paid.is_success, paid.text
         wall_clock.move_to("2031-03-15T19:00", "UTC")
-        assert (await give_back_offer(house, f"/r/{links[-1]}"))["You get back"] == "€75.00"
+        assert (await cancellation_amounts(platform, f"/r/{links[-1]}"))["You get back"] == "€75.00"
 
 
 async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_restored():
-    async with a_house() as house:
-        series, events = await a_course(house)
-        assert (await book(house, booking(events, payment="at_door"))).json()["state"] == "confirmed"
-        await house.organizer.patch(f"/v1/series/{series}", json={"without": ["2031-03-25"]})
-        await settled(house, series)
-        excluded = (await dates_of(house, series))[1]
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        assert (await book(platform, booking(events, payment="at_door"))).json()["state"] == "confirmed"
+        await platform.organizer.patch(f"/v1/series/{series}", json={"without": ["2031-03-25"]})
+        await wait_for_series(platform, series)
+        excluded = (await dates_of(platform, series))[1]
         assert (excluded["status"], excluded["taken"]) == ("closed", 1)
         for page in ("", "/dates", "/calendar.ics"):
-            html = (await house.public.get(f"/e/acme/{series}{page}")).text
+            html = (await platform.public.get(f"/e/acme/{series}{page}")).text
             assert (events[1] in html, "25 March" in html.replace("\xa0", " ")) == (False, False), page
         others = booking([events[0], *events[2:]], "Bo", payment="at_door")
-        assert (await book(house, others)).json()["state"] == "confirmed"
-        await house.organizer.patch(f"/v1/series/{series}", json={"without": []})
-        await settled(house, series)
-        assert [item["status"] for item in await dates_of(house, series)] == ["open"] * 6
-        assert events[1] in (await house.public.get(f"/e/acme/{series}/dates")).text
+        assert (await book(platform, others)).json()["state"] == "confirmed"
+        await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
+        await wait_for_series(platform, series)
+        assert [item["status"] for item in await dates_of(platform, series)] == ["open"] * 6
+        assert events[1] in (await platform.public.get(f"/e/acme/{series}/dates")).text
 
 
 async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
-    async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
-        series = await a_series(house, event=event, only_together=True)
-        events = [item["event"] for item in await dates_of(house, series)]
-        created = (await book(house, booking(events, payment="at_door"))).json()
+    async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
+        series = await create_weekly_series(platform, event=event, only_together=True)
+        events = [item["event"] for item in await dates_of(platform, series)]
+        created = (await book(platform, booking(events, payment="at_door"))).json()
         links = [item["link"] for item in created["dates"]]
-        first = (await registration(house, links[0]))["id"]
+        first = (await registration(platform, links[0]))["id"]
         cash = {"amount_minor": 2500, "source": "by_hand"}
-        assert (await house.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
+        assert (await platform.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
         for link in (links[0], links[3]):
-            assert "Pay €125 now for 5 dates" in (await house.public.get(f"/r/{link}")).text
-            assert (await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})).status_code == 200
-        payment, before = await begun(house, links[1]), len(mails(house))
-        notices_before = await notices_of(house)
+            assert "Pay €125 now for 5 dates" in (await platform.public.get(f"/r/{link}")).text
+            assert (
+                await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+            ).status_code == 200
+        payment, before = await start_online_payment(platform, links[1]), len(mails(platform))
+        notices_before = await notices_of(platform)
         assert (payment["amount_minor"], len(provider.pages)) == (12500, 1)
         assert provider.pay(payment["id"])
-        assert (await house.public.get(f"/r/{links[1]}/paid")).headers["location"].endswith("done=paid")
-        assert (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()["due_minor"] == 0
-        ((_, mail),) = mails(house)[before:]
+        assert (await platform.public.get(f"/r/{links[1]}/paid")).headers["location"].endswith("done=paid")
+        assert (await platform.public.get(f"/v1/registrations/{links[0]}/dates")).json()["due_minor"] == 0
+        ((_, mail),) = mails(platform)[before:]
         assert "We’ve received €125\r\n" in mail.get_body(("plain",)).get_content()
-        assert await notices_of(house) == notices_before
+        assert await notices_of(platform) == notices_before
 
 
 @pytest.mark.parametrize(("changed", "received"), [(1, ["€25.00"]), (2, [])])
 async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_others(changed, received):
-    async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
-        series = await a_series(house, event=event, changeable_until=2)
-        events = [item["event"] for item in await dates_of(house, series)]
-        created = (await book(house, booking(events[:2], payment="at_door"))).json()
+    async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
+        series = await create_weekly_series(platform, event=event, changeable_until=2)
+        events = [item["event"] for item in await dates_of(platform, series)]
+        created = (await book(platform, booking(events[:2], payment="at_door"))).json()
         links = [item["link"] for item in created["dates"]]
-        await house.public.post(f"/r/{links[0]}/pay", data={"key": strong_key()})
-        payment, before = await begun(house, links[0]), len(mails(house))
+        await platform.public.post(f"/r/{links[0]}/pay", data={"key": strong_key()})
+        payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
         for link, other in zip(links[:changed], events[2:], strict=False):
-            assert (await take(house, link, other)).status_code == 303
+            assert (await submit_date_change(platform, link, other)).status_code == 303
         assert provider.pay(payment["id"])
-        assert (await house.public.get(f"/r/{links[1]}/paid")).status_code == 303
-        mail_text = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(house)[before:])
+        assert (await platform.public.get(f"/r/{links[1]}/paid")).status_code == 303
+        mail_text = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(platform)[before:])
         assert [f"{amount}.00" for amount in re.findall(r"We’ve received (\S+)", mail_text)] == received
 
 
 async def test_course_page_shows_the_total_price_per_ticket_type():
-    async with a_house() as house:
-        series, events = await a_course(house)
-        await priced(house, events[-1], 10000)
-        page = (await house.public.get(f"/e/acme/{series}")).text
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        await set_price(platform, events[-1], 10000)
+        page = (await platform.public.get(f"/e/acme/{series}")).text
         assert re.findall(r'"big">([^<]+)</span> (\w+)', page) == [
             ("€225", "Standard"),
             ("€594", "VIP"),
@@ -351,116 +362,121 @@ async def test_course_page_shows_the_total_price_per_ticket_type():
         assert "for all 6 dates" in page
 
 
-async def a_season(house):
+async def book_three_of_six_dates(platform):
     """Book the first three of six dates, and return all event ids and the registration links."""
-    event = await house.open_event(**TIMES, **PRICED)
-    series = await a_series(house, event=event, changeable_until=24)
-    events = [item["event"] for item in await dates_of(house, series)]
-    created = (await book(house, booking(events[:3], payment="at_door"))).json()
+    event = await platform.open_event(**TIMES, **PRICED)
+    series = await create_weekly_series(platform, event=event, changeable_until=24)
+    events = [item["event"] for item in await dates_of(platform, series)]
+    created = (await book(platform, booking(events[:3], payment="at_door"))).json()
     return events, [item["link"] for item in created["dates"]]
 
 
 async def test_cancelling_all_dates_skips_a_date_that_has_begun():
-    async with a_house() as house:
-        _, links = await a_season(house)
+    async with running_platform() as platform:
+        _, links = await book_three_of_six_dates(platform)
         wall_clock.move_to("2031-03-18T19:30")
-        cancelled = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
         assert cancelled.status_code == 303, cancelled.text
-        statuses = [(await registration(house, item))["status"] for item in links]
+        statuses = [(await registration(platform, item))["status"] for item in links]
         assert statuses == ["confirmed", "cancelled", "cancelled"]
 
 
 async def test_page_of_a_rebooked_date_includes_its_replacement():
-    async with a_house() as house:
-        events, links = await a_season(house)
-        assert (await take(house, links[0], events[4])).status_code == 303
-        page = (await house.public.get(f"/r/{links[0]}")).text
+    async with running_platform() as platform:
+        events, links = await book_three_of_six_dates(platform)
+        assert (await submit_date_change(platform, links[0], events[4])).status_code == 303
+        page = (await platform.public.get(f"/r/{links[0]}")).text
         assert "All dates together: €75<" in page
-        assert "Tuesday 15 April 2031, 19:00" in await read(house, f"/r/{links[0]}/cancel")
+        assert "Tuesday 15 April 2031, 19:00" in await read(platform, f"/r/{links[0]}/cancel")
 
 
 async def test_booking_page_redirects_to_the_series_when_no_date_is_open():
-    async with a_house() as house:
-        event = await house.open_event(**TIMES, **PRICED)
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        for item in await dates_of(house, series):
-            assert (await house.organizer.post(f"/v1/events/{item['event']}/close")).is_success
-        response = await house.public.get(f"/e/acme/{series}/dates")
+    async with running_platform() as platform:
+        event = await platform.open_event(**TIMES, **PRICED)
+        series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
+        for item in await dates_of(platform, series):
+            assert (await platform.organizer.post(f"/v1/events/{item['event']}/close")).is_success
+        response = await platform.public.get(f"/e/acme/{series}/dates")
         assert response.headers["location"].startswith(f"/e/acme/{series}?")
 
 
 async def test_rescheduled_course_date_can_be_cancelled_individually():
-    async with a_house() as house:
-        _, events = await a_course(house)
-        created = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+    async with running_platform() as platform:
+        _, events = await create_course_series(platform)
+        created = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         moved = {"starts_at": "2031-03-27T19:00", "ends_at": "2031-03-27T21:00"}
-        assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
+        assert (await platform.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
         for date, is_allowed in ((created[2], False), (created[1], True)):
-            assert ("Give back this date" in await read(house, f"/r/{date['link']}/cancel")) == is_allowed
+            assert ("Give back this date" in await read(platform, f"/r/{date['link']}/cancel")) == is_allowed
             path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": strong_key()}
-            assert (await house.public.post(path, json={}, headers=key)).is_success == is_allowed
+            assert (await platform.public.post(path, json={}, headers=key)).is_success == is_allowed
 
 
 async def test_organizer_cancelling_all_dates_keeps_the_past_ones():
-    async with a_house() as house:
-        _, events = await a_course(house)
-        created = (await book(house, booking(events, payment="at_door"))).json()["dates"]
-        path = f"/v1/registrations/{(await registration(house, created[1]['link']))['id']}/dates"
+    async with running_platform() as platform:
+        _, events = await create_course_series(platform)
+        created = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+        path = f"/v1/registrations/{(await registration(platform, created[1]['link']))['id']}/dates"
         wall_clock.move_to("2031-03-20T12:00")
-        left = await house.organizer.post(f"{path}/cancel", json={})
+        left = await platform.organizer.post(f"{path}/cancel", json={})
         assert left.is_success, left.text
-        statuses = [(await registration(house, item["link"]))["status"] for item in created]
+        statuses = [(await registration(platform, item["link"]))["status"] for item in created]
         assert statuses == ["confirmed", *["cancelled"] * 5]
 
 
 async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
-    async with a_house() as house:
-        series, events = await a_course(house)
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
         links = [
-            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"]
+            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
-        first = (await registration(house, links[0]))["id"]
-        await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000})
-        await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
-        assert "No other date has room" in (await house.public.get(f"/r/{links[1]}")).text
-        added = await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
+        first = (await registration(platform, links[0]))["id"]
+        await platform.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000}
+        )
+        await platform.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
+        assert "No other date has room" in (await platform.public.get(f"/r/{links[1]}")).text
+        added = await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
         assert added.status_code == 200, added.text
-        await settled(house, series)
-        new = (await dates_of(house, series))[-1]["event"]
+        await wait_for_series(platform, series)
+        new = (await dates_of(platform, series))[-1]["event"]
 
         async def offered():
             return re.findall(
-                r'<option value="(evt_\w+)"', (await house.public.get(f"/r/{links[1]}/date")).text
+                r'<option value="(evt_\w+)"', (await platform.public.get(f"/r/{links[1]}/date")).text
             )
 
         assert await eventually(offered) == [new]
-        assert "/date?" not in (await house.public.get(f"/r/{links[2]}")).text
-        assert (await take(house, links[1], new)).status_code == 303
-        dates = (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()
+        assert "/date?" not in (await platform.public.get(f"/r/{links[2]}")).text
+        assert (await submit_date_change(platform, links[1], new)).status_code == 303
+        dates = (await platform.public.get(f"/v1/registrations/{links[0]}/dates")).json()
         assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)
 
 
 async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancellation():
-    async with a_house() as house:
-        _, events = await a_course(house)
-        dates = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+    async with running_platform() as platform:
+        _, events = await create_course_series(platform)
+        dates = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         has_notice = []
         for item in dates[-2:]:
-            id_ = (await house.public.get(f"/v1/registrations/{item['link']}")).json()["registration"]["id"]
+            id_ = (await platform.public.get(f"/v1/registrations/{item['link']}")).json()["registration"][
+                "id"
+            ]
             path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": strong_key()}
-            assert (await house.organizer.post(path, json={}, headers=key)).is_success
+            assert (await platform.organizer.post(path, json={}, headers=key)).is_success
             has_notice.append(
-                "Your other dates are not affected." in (await house.public.get(f"/r/{item['link']}")).text
+                "Your other dates are not affected." in (await platform.public.get(f"/r/{item['link']}")).text
             )
         assert has_notice == [True, False]
 
 
 async def test_booking_a_course_needs_a_linear_number_of_event_reads(monkeypatch):
-    async with a_house() as house:
-        series = await a_series(house, rule="FREQ=DAILY;COUNT=40", only_together=True)
-        events = [item["event"] for item in await dates_of(house, series)]
-        queries = house.service.base.ports.queries
+    async with running_platform() as platform:
+        series = await create_weekly_series(platform, rule="FREQ=DAILY;COUNT=40", only_together=True)
+        events = [item["event"] for item in await dates_of(platform, series)]
+        queries = platform.service.base.ports.queries
         read = AsyncMock(wraps=queries.event)
         monkeypatch.setattr(queries, "event", read)
-        assert (await book(house, booking(events))).status_code == 200
+        assert (await book(platform, booking(events))).status_code == 200
         assert len(events) == 40 < read.await_count < 10 * 40

@@ -6,9 +6,9 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.house import person
-from tests.support.payments.questions import Desk
-from tests.support.payments.shop import begun
+from tests.support.payments.questions import EventPaymentsClient
+from tests.support.payments.shop import start_online_payment
+from tests.support.platform import person
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
@@ -22,28 +22,30 @@ both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
 
 
-async def held_booking(house):
+async def held_booking(platform):
     """Return the events of three occurrences with one seat each, and the link of the first registration."""
     assert (
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
     ).is_success
     terms = PRICED | {"payment": PRICED["payment"] | {"online": {"minutes": 30}}}
-    events = await open_dates(house, [1] * 3, **terms)
-    return events, (await book(house, booking(events, payment="online"))).json()["dates"][0]["link"]
+    events = await open_dates(platform, [1] * 3, **terms)
+    return events, (await book(platform, booking(events, payment="online"))).json()["dates"][0]["link"]
 
 
-async def expire(platform, events, full):
+async def expire(simulation, events, full):
     for _ in range(2):
-        await platform.wait_hours(25)
-    assert await platform.taken(events) == [0] * 3
+        await simulation.wait_hours(25)
+    assert await simulation.taken(events) == [0] * 3
     if full is not None:
-        assert (await platform.house.register(events[full], person("Bo", payment="at_door"))).is_success
+        assert (await simulation.platform.register(events[full], person("Bo", payment="at_door"))).is_success
 
 
-async def check_all_or_nothing(platform, events, full):
-    statuses = [(await platform.statuses(event))[0] for event in events]
+async def check_all_or_nothing(simulation, events, full):
+    statuses = [(await simulation.statuses(event))[0] for event in events]
     assert [status == "confirmed" for status in statuses] == [full is None] * 3
-    subjects = [mail["subject"] for _, mail in mails(platform.house)]
+    subjects = [mail["subject"] for _, mail in mails(simulation.platform)]
     assert subjects[-1].startswith("You are registered" if full is None else "Order cancelled"), subjects
 
 
@@ -54,15 +56,15 @@ def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(full, rules
     async def unreachable(*_):
         raise Unavailable("the provider is down")
 
-    async def scenario(platform):
-        house, provider = platform.house, platform.provider
-        events, link = await held_booking(house)
-        assert provider.pay((await begun(house, link))["id"])
+    async def scenario(simulation):
+        platform, provider = simulation.platform, simulation.provider
+        events, link = await held_booking(platform)
+        assert provider.pay((await start_online_payment(platform, link))["id"])
         provider.look = provider.close = unreachable
-        await expire(platform, events, full)
+        await expire(simulation, events, full)
         del provider.look, provider.close
         await asyncio.sleep(120)
-        await check_all_or_nothing(platform, events, full)
+        await check_all_or_nothing(simulation, events, full)
         assert [page.refunded_minor for page in provider.pages.values()] == [0 if full is None else 7500]
 
     simulate(scenario, rules_version=rules)
@@ -75,13 +77,13 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
     async def unreachable(*_):
         raise Unavailable("the provider is down")
 
-    async def scenario(platform):
-        house, provider = platform.house, platform.provider
-        events, link = await held_booking(house)
-        assert provider.pay((await begun(house, link))["id"])
+    async def scenario(simulation):
+        platform, provider = simulation.platform, simulation.provider
+        events, link = await held_booking(platform)
+        assert provider.pay((await start_online_payment(platform, link))["id"])
         provider.look = provider.close = unreachable
         for event in events:
-            assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
+            assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
         await asyncio.sleep(30)
         del provider.look, provider.close
         await asyncio.sleep(300)
@@ -95,31 +97,31 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
 @full_occurrences
 def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
 
-    async def scenario(platform):
-        house = platform.house
-        events, link = await held_booking(house)
-        await expire(platform, events, full)
-        first = await house.ledger.registration(house.signer.read_link(link).registration)
-        desk = Desk(house, events[0])
+    async def scenario(simulation):
+        platform = simulation.platform
+        events, link = await held_booking(platform)
+        await expire(simulation, events, full)
+        first = await platform.ledger.registration(platform.signer.read_link(link).registration)
+        desk = EventPaymentsClient(platform, events[0])
         await desk.send(f"{payment_reference(first)};75,00")
         await asyncio.sleep(30)
-        await check_all_or_nothing(platform, events, full)
-        occurrences = await house.service.base.booked_occurrences.occurrences_of(
-            await house.ledger.registration(first.id)
+        await check_all_or_nothing(simulation, events, full)
+        occurrences = await platform.service.base.booked_occurrences.occurrences_of(
+            await platform.ledger.registration(first.id)
         )
         owed = [statement_of(event, registration).owed_minor for registration, event in occurrences]
         assert sum(owed) == (0 if full is None else 7500)
-        assert "€75\r\n" in mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert "€75\r\n" in mails(platform)[-1][1].get_body(("plain",)).get_content()
 
     simulate(scenario, rules_version=rules)
 
 
 def test_page_of_an_expired_booking_lists_all_its_dates():
 
-    async def scenario(platform):
-        events, link = await held_booking(platform.house)
-        await expire(platform, events, None)
-        page = await read(platform.house, f"/r/{link}")
+    async def scenario(simulation):
+        events, link = await held_booking(simulation.platform)
+        await expire(simulation, events, None)
+        page = await read(simulation.platform, f"/r/{link}")
         dates = re.search("Reservation expired .* This applies to: (.*) Order again", page)[1]
         assert len(dates.split(" · ")) == 3
 

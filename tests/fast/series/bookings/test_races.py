@@ -5,14 +5,14 @@ from collections import Counter
 
 import pytest
 
-from tests.support.house import strong_key
+from tests.support.platform import strong_key
 from tests.support.series.bookings import book, booking, open_dates
-from tests.support.series.courses import ADA, a_course
+from tests.support.series.courses import ADA, create_course_series
 from tests.support.series.processes import simulate
 from veltrix.domain.identifiers import partition_of
 
 
-async def result(process, body, key):
+async def book_with_retries(process, body, key):
     """Retry the booking until it is decided, and return the final response."""
     while True:
         response = await book(process, body, key)
@@ -25,16 +25,16 @@ async def result(process, body, key):
 def test_a_rush_for_a_course_sells_every_seat(seed):
     """Of 24 people, 8 get all four occurrences, and the others never hold a seat at the last one."""
 
-    async def scenario(platform):
-        events = await open_dates(platform.house, [8] * 4)
+    async def scenario(simulation):
+        events = await open_dates(simulation.platform, [8] * 4)
         assert len({partition_of(event) for event in events}) > 1
-        processes = [await platform.start_process() for _ in range(2)]
-        bodies = [booking(platform.random.sample(events, 4), f"P{number}") for number in range(24)]
+        processes = [await simulation.start_process() for _ in range(2)]
+        bodies = [booking(simulation.random.sample(events, 4), f"P{number}") for number in range(24)]
         responses = await asyncio.gather(*(book(processes[n % 2], body) for n, body in enumerate(bodies)))
         assert Counter(response.status_code for response in responses) == {200: 8, 409: 16}
         await asyncio.sleep(5)
-        assert await platform.taken(events) == [8] * 4
-        assert await platform.statuses(max(events)) == ["confirmed"] * 8
+        assert await simulation.taken(events) == [8] * 4
+        assert await simulation.statuses(max(events)) == ["confirmed"] * 8
 
     simulate(scenario, seed)
 
@@ -43,11 +43,11 @@ def test_a_rush_for_a_course_sells_every_seat(seed):
 def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
     """Random parties want overlapping sets of occurrences, and some send their request twice."""
 
-    async def scenario(platform):
-        random = platform.random
+    async def scenario(simulation):
+        random = simulation.random
         capacities = [random.randint(1, 4) for _ in range(4)]
-        events = await open_dates(platform.house, capacities)
-        processes = [await platform.start_process() for _ in range(2)]
+        events = await open_dates(simulation.platform, capacities)
+        processes = [await simulation.start_process() for _ in range(2)]
 
         async def party(number):
             wanted, size, key = (
@@ -60,13 +60,13 @@ def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
                 date["seats"] *= size
             await asyncio.sleep(random.random() / 5)
             senders = random.sample(processes, random.randint(1, 2))
-            responses = await asyncio.gather(*(result(process, body, key) for process in senders))
+            responses = await asyncio.gather(*(book_with_retries(process, body, key) for process in senders))
             (outcome,) = {(response.status_code, response.json().get("id")) for response in responses}
             return wanted, size, outcome[0]
 
         parties = await asyncio.gather(*map(party, range(10)))
         await asyncio.sleep(5)
-        taken = dict(zip(events, await platform.taken(events), strict=True))
+        taken = dict(zip(events, await simulation.taken(events), strict=True))
         free = {event: capacity - taken[event] for event, capacity in zip(events, capacities, strict=True)}
         for event in events:
             assert taken[event] == sum(
@@ -80,14 +80,16 @@ def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
 
 def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 
-    async def scenario(platform):
-        events = await open_dates(platform.house, [1, 1])
-        process, key = await platform.start_process(), strong_key()
+    async def scenario(simulation):
+        events = await open_dates(simulation.platform, [1, 1])
+        process, key = await simulation.start_process(), strong_key()
         process.writes_left = 3  # the key, the booking and its first hold
         assert await book(process, booking(events), key) is None
-        assert (await book(platform.house, booking(events, "Bo"))).status_code == 503
-        assert (await result(platform.house, booking(events, "Cy"), strong_key())).status_code == 200
-        refused = await book(platform.house, booking(events), key)
+        assert (await book(simulation.platform, booking(events, "Bo"))).status_code == 503
+        assert (
+            await book_with_retries(simulation.platform, booking(events, "Cy"), strong_key())
+        ).status_code == 200
+        refused = await book(simulation.platform, booking(events), key)
         assert [fault["fault"][-8:] for fault in refused.json()["errors"]] == ["Sold out"] * 2
 
     simulate(scenario)
@@ -95,14 +97,14 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 
 def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
 
-    async def scenario(platform):
-        house, key = platform.house, strong_key()
-        events = await open_dates(house, [1, 1])
-        link = (await book(house, booking(events[:1], "Bo"))).json()["dates"][0]["link"]
-        assert (await book(house, booking(events), key)).status_code == 409
-        assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
-        assert (await book(house, booking(events), key)).status_code == 409
-        assert (await book(house, booking(events))).status_code == 200
+    async def scenario(simulation):
+        platform, key = simulation.platform, strong_key()
+        events = await open_dates(platform, [1, 1])
+        link = (await book(platform, booking(events[:1], "Bo"))).json()["dates"][0]["link"]
+        assert (await book(platform, booking(events), key)).status_code == 409
+        assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
+        assert (await book(platform, booking(events), key)).status_code == 409
+        assert (await book(platform, booking(events))).status_code == 200
 
     simulate(scenario)
 
@@ -110,13 +112,17 @@ def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
 def test_retry_with_another_body_takes_no_holds():
     """Otherwise the occurrences would belong to different people."""
 
-    async def scenario(platform):
-        events = await open_dates(platform.house, [1, 1])
-        process, key = await platform.start_process(), strong_key()
+    async def scenario(simulation):
+        events = await open_dates(simulation.platform, [1, 1])
+        process, key = await simulation.start_process(), strong_key()
         process.writes_left = 3
         await book(process, booking(events), key)
-        assert (await book(platform.house, booking(events, "Bo"), key)).json()["type"].endswith("key_reused")
-        assert sum(await platform.taken(events)) == 1
+        assert (
+            (await book(simulation.platform, booking(events, "Bo"), key))
+            .json()["type"]
+            .endswith("key_reused")
+        )
+        assert sum(await simulation.taken(events)) == 1
 
     simulate(scenario)
 
@@ -124,13 +130,13 @@ def test_retry_with_another_body_takes_no_holds():
 def test_a_repeated_form_finds_the_booking_that_took_the_last_seat():
     """A double click leads to the same page, although the course is no longer offered."""
 
-    async def scenario(platform):
-        house = platform.house
-        series, events = await a_course(house, pools=[{"key": "main", "capacity": 1}])
+    async def scenario(simulation):
+        platform = simulation.platform
+        series, events = await create_course_series(platform, pools=[{"key": "main", "capacity": 1}])
         form = ADA | {"key": strong_key(), "ticket": "std"} | {f"d.{event}": "1" for event in events}
-        first = await house.public.post(f"/e/acme/{series}/dates", data=form)
+        first = await platform.public.post(f"/e/acme/{series}/dates", data=form)
         await asyncio.sleep(2)
-        second = await house.public.post(f"/e/acme/{series}/dates", data=form)
+        second = await platform.public.post(f"/e/acme/{series}/dates", data=form)
         assert (first.status_code, second.status_code) == (303, 303)
         assert first.headers["location"] == second.headers["location"]
 

@@ -6,61 +6,63 @@ import re
 
 import pytest
 
-from tests.support.invoices.business import ADDRESS, invoiced, sheets_of_month, words
+from tests.support.invoices.business import ADDRESS, request_invoice, sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
-from tests.support.series.course_transfers import ACCOUNT, a_school, booked
-from tests.support.series.courses import ADA, a_course, hidden
-from tests.support.series.date_changes import registration, take, told
+from tests.support.series.course_transfers import ACCOUNT, book_course_by_transfer, invoicing_platform
+from tests.support.series.courses import ADA, create_course_series, hidden_inputs
+from tests.support.series.date_changes import notice_kinds, registration, submit_date_change
+from tests.support.series.series import advance_clock_to, wait_for_series
 from tests.support.series.series import dates as dates_of
-from tests.support.series.series import jump, settled
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 TERMS = {"payment": {"transfer": ACCOUNT}, "returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-HERS = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
+REFUND_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
-async def replaced(house, paid_minor):
+async def pay_and_replace_last_date(platform, paid_minor):
     """Pay `paid_minor` of a €150 course in February, and rebook its cancelled last date in March.
 
     The course has begun by then. Return the id of the new registration.
     """
-    jump(house, "2031-02-10T12:00")
-    series, events = await a_course(house, **TERMS)
+    advance_clock_to(platform, "2031-02-10T12:00")
+    series, events = await create_course_series(platform, **TERMS)
     page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{event}": "1" for event in events}
-    form = hidden((await house.public.get(page, params=chosen)).text) | ADA
-    booked = await house.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
+    form = hidden_inputs((await platform.public.get(page, params=chosen)).text) | ADA
+    booked = await platform.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
     link = re.findall(r"/r/(\w+)", booked.headers["location"])[0]
-    dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+    dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
     first = f"/v1/registrations/{dates[0]['registration']}"
 
     async def has_invoice():
-        return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+        return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
 
     await eventually(has_invoice)
     money = {"amount_minor": paid_minor, "source": "transfer", "reference": "statement 4"}
-    await house.organizer.post(f"{first}/dates/payments", json=money)
-    await house.organizer.put(f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=HERS)
-    jump(house, "2031-03-20T12:00")
-    await house.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
-    await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
-    await settled(house, series)
-    new, last = (await dates_of(house, series))[-1]["event"], dates[-1]["link"]
+    await platform.organizer.post(f"{first}/dates/payments", json=money)
+    await platform.organizer.put(
+        f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=REFUND_ACCOUNT
+    )
+    advance_clock_to(platform, "2031-03-20T12:00")
+    await platform.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
+    await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
+    await wait_for_series(platform, series)
+    new, last = (await dates_of(platform, series))[-1]["event"], dates[-1]["link"]
 
     async def offered():
-        return f'<option value="{new}"' in (await house.public.get(f"/r/{last}/date")).text
+        return f'<option value="{new}"' in (await platform.public.get(f"/r/{last}/date")).text
 
     await eventually(offered)
-    taken = await take(house, last, new)
-    return (await registration(house, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
+    taken = await submit_date_change(platform, last, new)
+    return (await registration(platform, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
 
 
-async def open_in_february(house):
+async def open_in_february(platform):
     """Return the unpaid amount of each open invoice in February's accounting export."""
-    started = await house.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
+    started = await platform.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
 
     async def finished_job():
-        job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
+        job = (await platform.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
         return job["status"] == "done" and job
 
     return [invoice["open_minor"] for invoice in (await eventually(finished_job))["open_invoices"]]
@@ -69,89 +71,89 @@ async def open_in_february(house):
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
 async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still_due):
     """Under rules 10 the new date has an invoice of its own, which is issued when the money is there."""
-    async with a_school(rules_version=10) as house:
-        new = await replaced(house, paid_minor)
+    async with invoicing_platform(rules_version=10) as platform:
+        new = await pay_and_replace_last_date(platform, paid_minor)
         path = f"/v1/registrations/{new}/invoices"
-        invoice_text = words((await house.organizer.get(f"{path}/1/pdf")).content)
+        invoice_text = text_of_pdf((await platform.organizer.get(f"{path}/1/pdf")).content)
         assert re.findall(r"Please pay (€[\d.]+\d)", invoice_text) == still_due
-        event = (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]["event"]
-        assert [kind for notice_event, kind in await told(house, 3) if notice_event == event] == [
+        event = (await platform.organizer.get(f"/v1/registrations/{new}")).json()["registration"]["event"]
+        assert [kind for notice_event, kind in await notice_kinds(platform, 3) if notice_event == event] == [
             "confirmed",
             "invoice",
         ]
 
 
 async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():
-    async with a_school() as house:
-        path = f"/v1/registrations/{await replaced(house, 15000)}"
-        await house.organizer.post(f"{path}/cancel", json={})
-        payment = (await house.organizer.get(path)).json()["registration"]["payment"]
+    async with invoicing_platform() as platform:
+        path = f"/v1/registrations/{await pay_and_replace_last_date(platform, 15000)}"
+        await platform.organizer.post(f"{path}/cancel", json={})
+        payment = (await platform.organizer.get(path)).json()["registration"]["payment"]
         assert (payment.get("undecided_minor"), payment.get("promised_minor")) == (2500, None)
 
 
 async def test_replacement_date_keeps_the_refund_account():
-    async with a_school() as house:
-        response = await house.organizer.get(
-            f"/v1/registrations/{await replaced(house, 15000)}/refund-account"
+    async with invoicing_platform() as platform:
+        response = await platform.organizer.get(
+            f"/v1/registrations/{await pay_and_replace_last_date(platform, 15000)}/refund-account"
         )
-        assert HERS["iban"] in response.text
+        assert REFUND_ACCOUNT["iban"] in response.text
 
 
 async def test_replacement_leaves_the_previous_months_export_unchanged():
-    async with a_school() as house:
-        await replaced(house, 13500)
-        assert await open_in_february(house) == [1500]
-        assert [row[-1] for row in (await sheets_of_month(house, "2031-02"))[1]] == [135]
+    async with invoicing_platform() as platform:
+        await pay_and_replace_last_date(platform, 13500)
+        assert await open_in_february(platform) == [1500]
+        assert [row[-1] for row in (await sheets_of_month(platform, "2031-02"))[1]] == [135]
 
 
 async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed():
     """An invoice for several dates is corrected a minute later."""
-    async with a_school() as house:
-        jump(house, "2031-02-10T12:00")
-        _, ids, _ = await booked(
-            house, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
+    async with invoicing_platform() as platform:
+        advance_clock_to(platform, "2031-02-10T12:00")
+        _, ids, _ = await book_course_by_transfer(
+            platform, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
         )
         first, last = (f"/v1/registrations/{registration_id}" for registration_id in (ids[0], ids[-1]))
 
         async def documents():
-            return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+            return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
 
         await eventually(documents)
-        await house.organizer.post(f"{first}/dates/payments", json={"amount_minor": 15000})
-        jump(house, "2031-02-28T23:59")
-        await house.organizer.post(f"{last}/cancel", json={})
-        await house.organizer.post(f"{last}/payments", json={"amount_minor": -2500})
-        jump(house, "2031-03-01T00:05")
-        await house.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
+        await platform.organizer.post(f"{first}/dates/payments", json={"amount_minor": 15000})
+        advance_clock_to(platform, "2031-02-28T23:59")
+        await platform.organizer.post(f"{last}/cancel", json={})
+        await platform.organizer.post(f"{last}/payments", json={"amount_minor": -2500})
+        advance_clock_to(platform, "2031-03-01T00:05")
+        await platform.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
         assert len(await documents()) == 3
-        assert await open_in_february(house) == []
+        assert await open_in_february(platform) == []
 
 
 async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
     """The other dates are still owed."""
-    async with a_school() as house:
-        jump(house, "2031-02-10T12:00")
-        _, ids, _ = await booked(house, {}, invoice="true")
+    async with invoicing_platform() as platform:
+        advance_clock_to(platform, "2031-02-10T12:00")
+        _, ids, _ = await book_course_by_transfer(platform, {}, invoice="true")
         first = f"/v1/registrations/{ids[0]}"
 
         async def documents():
-            return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+            return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
 
         await eventually(documents)
-        jump(house, "2031-03-02T12:00")
-        event = (await house.organizer.get(first)).json()["registration"]["event"]
-        await house.organizer.post(f"/v1/events/{event}/cancel", json={})
-        assert await open_in_february(house) == [15000]
+        advance_clock_to(platform, "2031-03-02T12:00")
+        event = (await platform.organizer.get(first)).json()["registration"]["event"]
+        await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
+        assert await open_in_february(platform) == [15000]
 
 
 async def test_an_invoice_was_open_in_the_months_before_its_event_was_cancelled():
     """The books of a month do not change afterwards."""
-    async with a_school() as house:
-        jump(house, "2031-02-10T12:00")
+    async with invoicing_platform() as platform:
+        advance_clock_to(platform, "2031-02-10T12:00")
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-        event = await house.open_event(payment={"at_door": True}, **times)
-        await invoiced(house, (await house.register(event)).json()["registration"]["id"])
-        assert await open_in_february(house) == [2500]
-        jump(house, "2031-03-02T12:00")
-        await house.organizer.post(f"/v1/events/{event}/cancel", json={})
-        assert await open_in_february(house) == [2500]
+        event = await platform.open_event(payment={"at_door": True}, **times)
+        await request_invoice(platform, (await platform.register(event)).json()["registration"]["id"])
+        assert await open_in_february(platform) == [2500]
+        advance_clock_to(platform, "2031-03-02T12:00")
+        await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
+        assert await open_in_february(platform) == [2500]

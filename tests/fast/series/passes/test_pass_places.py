@@ -4,10 +4,11 @@ import asyncio
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
-from tests.support.series.changes import moved_later
+from tests.support.platform import person, running_platform, strong_key
+from tests.support.seats import THEATRE
+from tests.support.series.changes import change_later_dates
 from tests.support.series.date_changes import registration
-from tests.support.series.passes import OFFER, act, book
+from tests.support.series.passes import OFFER, book, post_as_holder
 from tests.support.series.priced_series import (
     EARLY_BIRD,
     accepted,
@@ -18,7 +19,6 @@ from tests.support.series.priced_series import (
 )
 from tests.support.site.order_page import words_on
 from tests.support.slots import MUSEUM, item
-from tests.support.spots import THEATRE
 from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -29,36 +29,36 @@ TIMED = {
 }
 
 
-async def pass_sale(house, **changes):
+async def create_pass_sale(platform, **changes):
     """Create a series with passes. Return its id, the event that sells the passes, and the occurrences."""
-    series, events = await priced_series(house, **changes)
-    sale = accepted(await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER))["event"]
+    series, events = await priced_series(platform, **changes)
+    sale = accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER))["event"]
     return series, sale, events
 
 
-async def visit(house, link, event, **choices):
+async def visit(platform, link, event, **choices):
     return await registration(
-        house, accepted(await act(house, link, "visits", event=event, **choices))["link"]
+        platform, accepted(await post_as_holder(platform, link, "visits", event=event, **choices))["link"]
     )
 
 
 async def test_passes_that_race_for_the_last_early_bird_place_all_get_a_place():
     """The pass's page still offers the date afterwards."""
-    async with a_house() as house:
-        _, sale, events = await pass_sale(house, **EARLY_BIRD)
-        *links, late = [await paid_order(house, sale, f"P{number}", 1, PASS) for number in range(4)]
-        orders = await asyncio.gather(*(visit(house, link, events[1]) for link in links))
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(platform, **EARLY_BIRD)
+        *links, late = [await paid_order(platform, sale, f"P{number}", 1, PASS) for number in range(4)]
+        orders = await asyncio.gather(*(visit(platform, link, events[1]) for link in links))
         seats = [order["seats"][0] for order in orders]
         assert sorted(seat["category"] for seat in seats) == ["early", "early", "std"]
         assert {seat["price"]["amount_minor"] for seat in seats} == {0}
-        assert events[1] in (await house.public.get(f"/r/{late}")).text
+        assert events[1] in (await platform.public.get(f"/r/{late}")).text
 
 
 async def test_a_pass_outlasts_its_price_step_but_gets_no_other_ticket_type():
     """The refused visit returns to the pass."""
-    async with a_house() as house:
-        _, sale, events = await pass_sale(
-            house,
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(
+            platform,
             pools=[{"key": "main", "capacity": 1}, {"key": "box", "capacity": 5}],
             categories=[
                 ticket_type("early", 3000, closes_at="2020-01-01T00:00:00Z"),
@@ -66,76 +66,79 @@ async def test_a_pass_outlasts_its_price_step_but_gets_no_other_ticket_type():
                 ticket_type("box", 9000, ["box"]),
             ],
         )
-        link = await paid_order(house, sale, "Ada", 1, PASS)
-        await visit(house, link, events[1])
-        assert (await book(house, link, events[1])).json()["type"].endswith("full")
-        assert accepted(await house.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        await visit(platform, link, events[1])
+        assert (await book(platform, link, events[1])).json()["type"].endswith("full")
+        assert accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
 
 
 async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none():
     """Each kind of pass follows its own ticket, and the code's discount does not apply."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         code = {"code": "MEMBER", "categories": ["member"], "locks": True, "discount": {"percent": 100}}
         categories = [ticket_type("member", 2000), ticket_type("std", 4000)]
-        series, sale, events = await pass_sale(house, categories=categories, access_codes=[code])
+        series, sale, events = await create_pass_sale(platform, categories=categories, access_codes=[code])
         for ticket in "member", "std":
-            offered = await house.organizer.post(
+            offered = await platform.organizer.post(
                 f"/v1/series/{series}/cards", json=OFFER | {"ticket": ticket}
             )
         *locked, unlocked = [offer["category"] for offer in accepted(offered)["offers"]]
-        await paid_order(house, sale, "Bo", 1, unlocked)
+        await paid_order(platform, sale, "Bo", 1, unlocked)
         for category in locked:
-            assert "access_code_required" in (await house.register(sale, person(category=category))).text
-            link = await paid_order(house, sale, "Ada", 1, category, access_code="member")
-            assert (await registration(house, link))["payment"]["total_minor"] == 3000
-            assert (await visit(house, link, events[1]))["status"] == "confirmed"
+            assert "access_code_required" in (await platform.register(sale, person(category=category))).text
+            link = await paid_order(platform, sale, "Ada", 1, category, access_code="member")
+            assert (await registration(platform, link))["payment"]["total_minor"] == 3000
+            assert (await visit(platform, link, events[1]))["status"] == "confirmed"
 
 
 async def test_the_sale_of_passes_follows_when_the_dates_gain_and_lose_a_code():
     """A pass that was bought before keeps working."""
-    async with a_house() as house:
-        series, sale, events = await pass_sale(house)
-        link = await paid_order(house, sale, "Ada", 1, PASS)
+    async with running_platform() as platform:
+        series, sale, events = await create_pass_sale(platform)
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
 
         async def set_codes(*codes):
-            await moved_later(house, series, 0, access_codes=codes)
+            await change_later_dates(platform, series, 0, access_codes=codes)
 
         await set_codes({"code": "MEMBER"})
-        assert "access_code_required" in (await house.register(sale, person("Bo", 1, PASS))).text
-        await paid_order(house, sale, "Bo", 1, PASS, access_code="MEMBER")
-        await visit(house, link, events[1])
+        assert "access_code_required" in (await platform.register(sale, person("Bo", 1, PASS))).text
+        await paid_order(platform, sale, "Bo", 1, PASS, access_code="MEMBER")
+        await visit(platform, link, events[1])
         await set_codes()
-        await paid_order(house, sale, "Cy", 1, PASS)
+        await paid_order(platform, sale, "Cy", 1, PASS)
 
 
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules):
     """An unknown time costs no visit."""
-    async with a_house(rules_version=rules) as house:
-        _, sale, events = await pass_sale(house, **TIMED)
-        link = await paid_order(house, sale, "Ada", 1, PASS)
-        assert "slot_not_offered" in (await act(house, link, "visits", event=events[1], slot="entry/9")).text
+    async with running_platform(rules_version=rules) as platform:
+        _, sale, events = await create_pass_sale(platform, **TIMED)
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        assert (
+            "slot_not_offered"
+            in (await post_as_holder(platform, link, "visits", event=events[1], slot="entry/9")).text
+        )
         order = await visit(
-            house, link, events[1], slot="entry/2", timed_addons=[{"category": "tour", "slot": "tour/3"}]
+            platform, link, events[1], slot="entry/2", timed_addons=[{"category": "tour", "slot": "tour/3"}]
         )
         assert [seat["slot"] for seat in order["seats"]] == ["entry/2", "tour/3"]
-        assert "19:30" in (await house.public.get(f"/r/{link}")).text
-        assert accepted(await house.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
+        assert "19:30" in (await platform.public.get(f"/r/{link}")).text
+        assert accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
 
 
 async def test_a_visit_gets_the_chosen_seat_and_pays_for_its_extra():
     """An unknown seat is reported by its field."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         categories = [
             ticket_type("std", 4000),
             ticket_type("wine", 500, ["bar"], addon_to=[]),
         ]
         pools = [{"key": "main", "capacity": 24}, {"key": "bar", "capacity": 9}]
-        _, sale, events = await pass_sale(house, pools=pools, categories=categories, **THEATRE)
-        link = await paid_order(house, sale, "Ada", 1, PASS)
-        refused = await act(house, link, "visits", event=events[1], spot="Stalls/Z/1")
+        _, sale, events = await create_pass_sale(platform, pools=pools, categories=categories, **THEATRE)
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        refused = await post_as_holder(platform, link, "visits", event=events[1], spot="Stalls/Z/1")
         assert [error["field"] for error in refused.json()["errors"]] == ["/spot"]
-        order = await visit(house, link, events[1], spot="Stalls/C/1", addons=["wine"], payment="at_door")
+        order = await visit(platform, link, events[1], spot="Stalls/C/1", addons=["wine"], payment="at_door")
         assert (order["seats"][0]["spot"], order["payment"]["total_minor"]) == ("Stalls/C/1", 500)
 
 
@@ -145,20 +148,20 @@ async def test_a_visit_gets_the_chosen_seat_and_pays_for_its_extra():
 )
 async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(changes, choices):
     """One visit is booked, with those choices."""
-    async with a_house() as house:
-        _, sale, events = await pass_sale(house, **changes)
-        link = await paid_order(house, sale, "Ada", 1, PASS)
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(platform, **changes)
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
         path, form = f"/r/{link}/visits", {"key": strong_key(), "event": events[1]}
-        assert 'name="redraw"' in (await house.public.get(f"/r/{link}")).text
-        response = await house.public.post(path, data=form | {"redraw": "1"})
+        assert 'name="redraw"' in (await platform.public.get(f"/r/{link}")).text
+        response = await platform.public.post(path, data=form | {"redraw": "1"})
         if choices:
             assert all(
                 f'name="{name}"' in response.text and key in response.text for name, key in choices.items()
             )
-            response = await house.public.post(path, data=form | {"s0.category": "std"} | choices)
+            response = await platform.public.post(path, data=form | {"s0.category": "std"} | choices)
         assert response.status_code == 303
-        (booked,) = accepted(await house.public.get(f"/v1/registrations/{link}/visits"))["items"]
-        seats = (await registration(house, booked["link"]))["seats"]
+        (booked,) = accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["items"]
+        seats = (await registration(platform, booked["link"]))["seats"]
         assert [seat[name] for seat in seats for name in ("slot", "spot") if seat.get(name)] == [
             *choices.values()
         ]
@@ -168,58 +171,60 @@ async def test_a_visit_loses_only_the_answer_that_the_date_refuses():
     """The date has other choices for one question."""
     diet = {"key": "diet", "label": "Diet"}
     size = {"key": "size", "label": "Size", "kind": "choice", "choices": {"s": "S", "m": "M"}}
-    async with a_house() as house:
-        _, sale, events = await pass_sale(house, form={"questions": [diet, size]})
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(platform, form={"questions": [diet, size]})
         link = await paid_order(
-            house, sale, "Ada", 1, PASS, answers={"diet": "vegan", "size": "s", "begin": True}
+            platform, sale, "Ada", 1, PASS, answers={"diet": "vegan", "size": "s", "begin": True}
         )
         await change_event(
-            house,
+            platform,
             events[1],
             form={"version": 2, "questions": [diet, size | {"choices": {"l": "L", "m": "M"}}]},
         )
-        ticket = accepted(await book(house, link, events[1]))["link"]
-        assert accepted(await house.public.get(f"/v1/registrations/{ticket}"))["answers"] == {"diet": "vegan"}
+        ticket = accepted(await book(platform, link, events[1]))["link"]
+        assert accepted(await platform.public.get(f"/v1/registrations/{ticket}"))["answers"] == {
+            "diet": "vegan"
+        }
 
 
 async def test_a_visit_asks_the_questions_of_its_ticket_type():
     """These questions were not asked when the pass was bought."""
     level = {"key": "level", "label": "Level", "required": True, "scope": "seat", "categories": ["std"]}
-    async with a_house() as house:
-        _, sale, events = await pass_sale(house, form={"questions": [level]})
-        link = await paid_order(house, sale, "Ada", 1, PASS)
-        ticket = accepted(await book(house, link, events[1]))["link"]
-        view = accepted(await house.public.get(f"/v1/registrations/{ticket}"))
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(platform, form={"questions": [level]})
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        ticket = accepted(await book(platform, link, events[1]))["link"]
+        view = accepted(await platform.public.get(f"/v1/registrations/{ticket}"))
         assert view["missing_answers"] == [{"question": "level", "seat": 1}]
 
 
 async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
     """Ordinary buyers can no longer choose that price step."""
-    async with a_house() as house:
-        _, sale, events = await pass_sale(house, **EARLY_BIRD)
-        link = await paid_order(house, sale, "Ada", 1, PASS)
+    async with running_platform() as platform:
+        _, sale, events = await create_pass_sale(platform, **EARLY_BIRD)
+        link = await paid_order(platform, sale, "Ada", 1, PASS)
         early, regular = EARLY_BIRD["categories"]
         await change_event(
-            house, events[1], categories=[early | {"closes_at": "2020-01-01T00:00:00Z"}, regular]
+            platform, events[1], categories=[early | {"closes_at": "2020-01-01T00:00:00Z"}, regular]
         )
-        assert (await house.ledger.event(events[1])).event.spec.category("early").withdrawn
-        assert "category_not_on_sale" in (await house.register(events[1], person("Bo", 1, "early"))).text
-        order = await visit(house, link, events[1])
+        assert (await platform.ledger.event(events[1])).event.spec.category("early").withdrawn
+        assert "category_not_on_sale" in (await platform.register(events[1], person("Bo", 1, "early"))).text
+        order = await visit(platform, link, events[1])
         assert (order["status"], order["seats"][0]["category"]) == ("confirmed", "early")
 
 
 @pytest.mark.parametrize("has_untimed_ticket", [False, True])
 async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
     """Each date has 50 seats and three entry times for one person. A full date is not offered."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         categories = [ticket_type("std", 4000), *[ticket_type("flex", 5000)] * has_untimed_ticket]
-        series, sale, events = await pass_sale(
-            house, categories=categories, programme=[item("entry", "19:00", "std")]
+        series, sale, events = await create_pass_sale(
+            platform, categories=categories, programme=[item("entry", "19:00", "std")]
         )
-        link, other = [await paid_order(house, sale, name, 1, PASS) for name in ("Ada", "Bo")]
+        link, other = [await paid_order(platform, sale, name, 1, PASS) for name in ("Ada", "Bo")]
         for number in 1, 2, 3:
-            await visit(house, other, events[1], slot=f"entry/{number}")
-        page = (await house.public.get(f"/r/{link}")).text
+            await visit(platform, other, events[1], slot=f"entry/{number}")
+        page = (await platform.public.get(f"/r/{link}")).text
         assert (words_on(page).count("19:00 3 left"), events[1] in page) == (5, False)
-        dates = accepted(await house.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]
+        dates = accepted(await platform.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]
         assert [date["free"] for date in dates[:2]] == ([50, 47] if has_untimed_ticket else [3, 0])

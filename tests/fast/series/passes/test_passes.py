@@ -12,12 +12,12 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
-from tests.support.house import EVENT, a_house, notices_of, person, strong_key
-from tests.support.invoices.business import SELLER, invoiced, words
-from tests.support.payments.shop import begun, eventually
+from tests.support.invoices.business import SELLER, request_invoice, text_of_pdf
+from tests.support.payments.shop import eventually, start_online_payment
 from tests.support.payments.transfers import TERMS
-from tests.support.series.passes import AT_DOOR, OFFER, a_card, a_sale, act, book
-from tests.support.series.series import a_series, settled
+from tests.support.platform import EVENT, notices_of, person, running_platform, strong_key
+from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
+from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.series.series import dates as dates_of
 from tests.support.site.order_page import read
 from veltrix.domain import limits
@@ -25,45 +25,47 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.texts import LANGUAGES, texts
 
 
-async def left(house, link):
-    return (await house.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
+async def visits_left(platform, link):
+    return (await platform.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
 
 
 async def test_booking_a_date_uses_one_visit_and_is_idempotent():
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        first, second, *_ = [item["event"] for item in await dates_of(house, series)]
-        link, key = await a_card(house, sale), strong_key()
-        created = await book(house, link, first, key)
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        first, second, *_ = [item["event"] for item in await dates_of(platform, series)]
+        link, key = await buy_pass(platform, sale), strong_key()
+        created = await book(platform, link, first, key)
         assert created.status_code == 200, created.text
-        assert (await book(house, link, first, key)).json() == created.json()
-        view = (await house.public.get(f"/v1/registrations/{created.json()['link']}")).json()
+        assert (await book(platform, link, first, key)).json() == created.json()
+        view = (await platform.public.get(f"/v1/registrations/{created.json()['link']}")).json()
         assert (view["registration"]["status"], view["contact"]["name"]) == ("confirmed", "Ada")
         assert view["registration"]["payment"]["total_minor"] == 0
-        assert (await book(house, link, second)).status_code == 200
-        card = (await house.public.get(f"/v1/registrations/{link}/visits")).json()
+        assert (await book(platform, link, second)).status_code == 200
+        card = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()
         assert (card["visits"], card["used"], card["left"]) == (3, 2, 1)
         assert [item["event"] for item in card["items"]] == [second, first]
-        numbers = (await house.organizer.get(f"/v1/series/{series}/cards")).json()
+        numbers = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()
         assert (numbers["sold"], numbers["visits"], numbers["used"], numbers["left"]) == (1, 3, 2, 1)
 
 
 async def test_a_full_date_costs_no_visit():
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        date = (await dates_of(house, series))[0]["event"]
-        ada, bo = await a_card(house, sale), await a_card(house, sale, "Bo")
-        assert (await book(house, ada, date)).status_code == 200
-        refused = await book(house, bo, date)
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        date = (await dates_of(platform, series))[0]["event"]
+        ada, bo = await buy_pass(platform, sale), await buy_pass(platform, sale, "Bo")
+        assert (await book(platform, ada, date)).status_code == 200
+        refused = await book(platform, bo, date)
         assert (refused.status_code, refused.json()["type"]) == (409, "urn:veltrix:problem:full")
-        assert await left(house, bo) == 3
+        assert await visits_left(platform, bo) == 3
 
 
 async def test_pass_without_visits_left_is_refused():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
-        link = await a_card(house, sale)
-        responses = [await book(house, link, item["event"]) for item in (await dates_of(house, series))[:4]]
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        responses = [
+            await book(platform, link, item["event"]) for item in (await dates_of(platform, series))[:4]
+        ]
         assert [item.status_code for item in responses] == [200, 200, 200, 409]
         assert responses[-1].json()["type"] == "urn:veltrix:problem:card_used_up"
 
@@ -71,35 +73,38 @@ async def test_pass_without_visits_left_is_refused():
 async def test_visit_within_the_withdrawal_period_needs_consent_to_begin_early():
     soon = datetime.now(UTC) + timedelta(days=3)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:%M}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:%M}"}
-    async with a_house() as house:
-        event = await house.open_event(slug="yoga", **AT_DOOR, **times)
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=4")
-        sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        dates = [item["event"] for item in await dates_of(house, series)]
-        without_consent, with_consent = await a_card(house, sale), await a_card(house, sale, "Bo", begin=True)
-        refused = await book(house, without_consent, dates[0])
+    async with running_platform() as platform:
+        event = await platform.open_event(slug="yoga", **AT_DOOR, **times)
+        series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
+        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
+        dates = [item["event"] for item in await dates_of(platform, series)]
+        without_consent, with_consent = (
+            await buy_pass(platform, sale),
+            await buy_pass(platform, sale, "Bo", begin=True),
+        )
+        refused = await book(platform, without_consent, dates[0])
         assert (refused.status_code, refused.json()["type"]) == (409, "urn:veltrix:problem:card_too_early")
-        assert (await book(house, without_consent, dates[3])).status_code == 200
-        assert (await book(house, with_consent, dates[0])).status_code == 200
+        assert (await book(platform, without_consent, dates[3])).status_code == 200
+        assert (await book(platform, with_consent, dates[0])).status_code == 200
 
 
 async def test_visit_is_restored_when_its_ticket_or_date_is_cancelled():
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        first, second, *_ = [item["event"] for item in await dates_of(house, series)]
-        link = await a_card(house, sale)
-        created = (await book(house, link, first)).json()
-        assert (await book(house, link, second)).status_code == 200
-        assert (await act(house, created["link"], "cancel")).status_code == 200
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        first, second, *_ = [item["event"] for item in await dates_of(platform, series)]
+        link = await buy_pass(platform, sale)
+        created = (await book(platform, link, first)).json()
+        assert (await book(platform, link, second)).status_code == 200
+        assert (await post_as_holder(platform, created["link"], "cancel")).status_code == 200
 
         async def one_is_back():
-            return await left(house, link) == 2
+            return await visits_left(platform, link) == 2
 
         await eventually(one_is_back)
-        await house.organizer.post(f"/v1/events/{second}/cancel")
+        await platform.organizer.post(f"/v1/events/{second}/cancel")
 
         async def both_are_back():
-            return await left(house, link) == 3
+            return await visits_left(platform, link) == 3
 
         await eventually(both_are_back)
 
@@ -108,29 +113,29 @@ async def test_cancel_page_says_whether_the_visit_will_be_restored():
     soon = datetime.now(UTC) + timedelta(hours=30)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:00}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:00}"}
     rule = {"returning": True, "refund_steps": [{"hours": 48, "percent": 100}]}
-    async with a_house() as house:
-        event = await house.open_event(slug="pottery", time_zone="UTC", **times, **(AT_DOOR | rule))
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        link, notices = await a_card(house, sale, begin=True), []
-        for item in await dates_of(house, series):
-            created = (await book(house, link, item["event"])).json()
-            page = await read(house, f"/r/{created['link']}/cancel")
+    async with running_platform() as platform:
+        event = await platform.open_event(slug="pottery", time_zone="UTC", **times, **(AT_DOOR | rule))
+        series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
+        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
+        link, notices = await buy_pass(platform, sale, begin=True), []
+        for item in await dates_of(platform, series):
+            created = (await book(platform, link, item["event"])).json()
+            page = await read(platform, f"/r/{created['link']}/cancel")
             notices.append(("To keep the visit" in page, "too late to get the visit back" in page))
-            await act(house, created["link"], "cancel")
+            await post_as_holder(platform, created["link"], "cancel")
         assert notices == [(False, True), (True, False)]
 
         async def one_is_back():
-            return await left(house, link) == 2
+            return await visits_left(platform, link) == 2
 
         await eventually(one_is_back)
 
 
 async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered():
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        date = (await dates_of(house, series))[0]["event"]
-        link, visits = await a_card(house, sale), house.service.features.passes.visits
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        date = (await dates_of(platform, series))[0]["event"]
+        link, visits = await buy_pass(platform, sale), platform.service.features.passes.visits
 
         class Killed(BaseException):
             pass
@@ -140,26 +145,26 @@ async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered
 
         request_seat, visits._request_seat = visits._request_seat, die
         with pytest.raises(Killed):
-            await book(house, link, date)
+            await book(platform, link, date)
         visits._request_seat = request_seat
-        assert await left(house, link) == 2
+        assert await visits_left(platform, link) == 2
         (record,) = await visits.records.page("acme", 10)
-        await visits.records.change(record, record.value, due_ms=house.clock.now_ms())
+        await visits.records.change(record, record.value, due_ms=platform.clock.now_ms())
 
         async def is_booked():
-            return (await house.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 1
+            return (await platform.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 1
 
         await eventually(is_booked)
-        assert await left(house, link) == 2
+        assert await visits_left(platform, link) == 2
 
 
 @pytest.mark.parametrize("step", ["_deduct_visit", "_request_seat"])
 async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
     """The process died before this step, and the client repeats its request with the same key."""
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        occurrence = (await dates_of(house, series))[0]["event"]
-        link, key = await a_card(house, sale), strong_key()
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        occurrence = (await dates_of(platform, series))[0]["event"]
+        link, key = await buy_pass(platform, sale), strong_key()
 
         class Killed(BaseException):
             pass
@@ -167,174 +172,180 @@ async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
         async def die(*_):
             raise Killed
 
-        monkeypatch.setattr(house.service.features.passes.visits, step, die)
+        monkeypatch.setattr(platform.service.features.passes.visits, step, die)
         with pytest.raises(Killed):
-            await book(house, link, occurrence, key)
+            await book(platform, link, occurrence, key)
         monkeypatch.undo()
-        repeated = await book(house, link, occurrence, key)
+        repeated = await book(platform, link, occurrence, key)
         assert repeated.status_code == 200, repeated.text
-        assert await left(house, link) == 2
-        assert (await house.public.get(f"/v1/events/{occurrence}/seats")).json()["pools"][0]["taken"] == 1
+        assert await visits_left(platform, link) == 2
+        assert (await platform.public.get(f"/v1/events/{occurrence}/seats")).json()["pools"][0]["taken"] == 1
 
 
 async def test_withdrawal_cancels_future_visits_and_refunds_the_pass():
-    async with a_house(partitions=4) as house:
-        series, sale = await a_sale(house)
-        date = (await dates_of(house, series))[0]["event"]
-        link = await a_card(house, sale)
-        assert (await book(house, link, date)).status_code == 200
-        notices_before = await notices_of(house)
-        ended = await act(house, link, "withdraw")
+    async with running_platform(partitions=4) as platform:
+        series, sale = await create_pass_sale(platform)
+        date = (await dates_of(platform, series))[0]["event"]
+        link = await buy_pass(platform, sale)
+        assert (await book(platform, link, date)).status_code == 200
+        notices_before = await notices_of(platform)
+        ended = await post_as_holder(platform, link, "withdraw")
         assert ended.status_code == 200, ended.text
         view = ended.json()["registration"]
         assert (view["status"], view["payment"]["due_minor"]) == ("cancelled", -3000)
 
         async def free():
-            return (await house.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
+            return (await platform.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
 
         await eventually(free)
-        assert await notices_of(house) - notices_before == {NoticeKind.WITHDRAWN: 1}
-        assert (await book(house, link, date)).json()["type"].endswith("not_active")
+        assert await notices_of(platform) - notices_before == {NoticeKind.WITHDRAWN: 1}
+        assert (await book(platform, link, date)).json()["type"].endswith("not_active")
 
 
 async def test_withdrawal_charges_for_a_checked_in_visit_and_cancels_the_rest():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
         events, link = (
-            [item["event"] for item in await dates_of(house, series)][:2],
-            await a_card(house, sale),
+            [item["event"] for item in await dates_of(platform, series)][:2],
+            await buy_pass(platform, sale),
         )
         for event in events:
-            assert (await book(house, link, event)).status_code == 200
-        (first, _) = re.findall(r'"row-link" href="/r/(r1\w+)', (await house.public.get(f"/r/{link}")).text)
-        ticket = (await house.public.get(f"/v1/registrations/{first}")).json()["registration"]["seats"][0][
+            assert (await book(platform, link, event)).status_code == 200
+        (first, _) = re.findall(
+            r'"row-link" href="/r/(r1\w+)', (await platform.public.get(f"/r/{link}")).text
+        )
+        ticket = (await platform.public.get(f"/v1/registrations/{first}")).json()["registration"]["seats"][0][
             "ticket"
         ]
-        checked_in = await house.organizer.post(
+        checked_in = await platform.organizer.post(
             f"/v1/events/{events[0]}/check-ins", json={"ticket": ticket, "scan_id": "one"}
         )
         assert checked_in.is_success, checked_in.text
-        assert "You get €20 back." in (await house.public.get(f"/r/{link}/withdraw")).text
-        assert (await act(house, link, "withdraw")).json()["registration"]["payment"]["due_minor"] == -2000
+        assert "You get €20 back." in (await platform.public.get(f"/r/{link}/withdraw")).text
+        assert (await post_as_holder(platform, link, "withdraw")).json()["registration"]["payment"][
+            "due_minor"
+        ] == -2000
 
         async def only_the_first():
-            seats = [(await house.public.get(f"/v1/events/{item}/seats")).json() for item in events]
+            seats = [(await platform.public.get(f"/v1/events/{item}/seats")).json() for item in events]
             return [item["pools"][0]["taken"] for item in seats] == [1, 0]
 
         await eventually(only_the_first)
 
 
 async def test_only_the_organizer_can_add_visits_or_extend_a_pass():
-    async with a_house() as house:
-        _, sale = await a_sale(house)
-        link = await a_card(house, sale)
-        assert (await act(house, link, "card", more=2)).status_code == 403
-        view = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        assert (await post_as_holder(platform, link, "card", more=2)).status_code == 403
+        view = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
         path, body = (
             f"/v1/registrations/{view['id']}/card",
             {"more": 2, "valid_until": "2032-01-01T00:00:00Z"},
         )
-        assert (await house.organizer.post(path, json=body)).status_code == 200
-        card = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["card"]
+        assert (await platform.organizer.post(path, json=body)).status_code == 200
+        card = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["card"]
         assert card == {"visits": 5, "left": 5, "valid_until": "2032-01-01T00:00:00.000Z"}
 
 
 async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
-        assert re.search(r"(?s)>3 visits<.*>€30<", (await house.public.get(f"/e/acme/{series}?lang=en")).text)
-        link = await a_card(house, sale)
-        page = (await house.public.get(f"/r/{link}?lang=en")).text.replace("\xa0", " ")
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        assert re.search(
+            r"(?s)>3 visits<.*>€30<", (await platform.public.get(f"/e/acme/{series}?lang=en")).text
+        )
+        link = await buy_pass(platform, sale)
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text.replace("\xa0", " ")
         assert "3 of 3 visits left" in page
         assert "18 March 2031" in page
         date = re.search(r'name="event" value="(evt_\w+)"', page)[1]
         form = {"key": strong_key(), "event": date}
-        booked = await house.public.post(f"/r/{link}/visits?lang=en", data=form)
+        booked = await platform.public.post(f"/r/{link}/visits?lang=en", data=form)
         assert booked.status_code == 303, booked.text
-        page = (await house.public.get(booked.headers["location"])).text
+        page = (await platform.public.get(booked.headers["location"])).text
         assert "2 of 3 visits left" in page
         assert "Booked" in page
         assert f'value="{date}"' not in page
         ticket = re.search(r'"row-link" href="/r/(r1\w+)', page)[1]
-        text = (await house.public.get(f"/r/{ticket}?lang=en")).text
+        text = (await platform.public.get(f"/r/{ticket}?lang=en")).text
         assert ("You’re going" in text, "Paid with a pass" in text) == (True, True)
-        refused = await house.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
+        refused = await platform.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
 
 
 async def test_pass_title_is_localized_even_if_the_series_title_is_not():
-    async with a_house() as house:
-        _, sale = await a_sale(house, title="Hamlet")
-        assert "Hamlet: Mehrfachkarte" in (await house.public.get(f"/e/{sale}?lang=de")).text
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform, title="Hamlet")
+        assert "Hamlet: Mehrfachkarte" in (await platform.public.get(f"/e/{sale}?lang=de")).text
 
 
 async def test_pages_warn_when_fewer_dates_remain_than_visits():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
-        link, page = await a_card(house, sale), f"/e/acme/{series}"
-        assert "Dates still planned" not in (await house.public.get(page)).text
-        visit = (await book(house, link, (await dates_of(house, series))[0]["event"])).json()["link"]
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        link, page = await buy_pass(platform, sale), f"/e/acme/{series}"
+        assert "Dates still planned" not in (await platform.public.get(page)).text
+        visit = (await book(platform, link, (await dates_of(platform, series))[0]["event"])).json()["link"]
         wall_clock.move_to("2031-04-10T12:00", "UTC")
-        assert "Only 2 more dates are planned" in (await house.public.get(page)).text
+        assert "Only 2 more dates are planned" in (await platform.public.get(page)).text
         wall_clock.advance(20 * limits.DAY_MS)
-        text = (await house.public.get(f"/r/{link}")).text
+        text = (await platform.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in text, 'name="event"' in text) == (True, False)
-        assert "This event is over" in (await house.public.get(f"/r/{visit}")).text
+        assert "This event is over" in (await platform.public.get(f"/r/{visit}")).text
         wall_clock.advance(60 * 31 * limits.DAY_MS)
-        assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
+        assert (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
 
 
 async def test_pass_offer_rejects_a_second_currency_and_allows_one_month_validity():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
         path, francs = f"/v1/series/{series}/cards", {"amount_minor": 3000, "currency": "CHF"}
-        refused = await house.organizer.post(path, json=OFFER | {"price": francs})
+        refused = await platform.organizer.post(path, json=OFFER | {"price": francs})
         assert [item["field"] for item in refused.json()["errors"]] == ["/price/currency"]
-        await house.organizer.post(path, json=OFFER | {"months": 1})
-        assert "within one month" in (await house.public.get(f"/e/{sale}")).text
+        await platform.organizer.post(path, json=OFFER | {"months": 1})
+        assert "within one month" in (await platform.public.get(f"/e/{sale}")).text
 
 
 async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
-        dates = [item["event"] for item in await dates_of(house, series)]
-        link = await a_card(house, sale, begin=True)
-        assert (await book(house, link, dates[2])).is_success
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        dates = [item["event"] for item in await dates_of(platform, series)]
+        link = await buy_pass(platform, sale, begin=True)
+        assert (await book(platform, link, dates[2])).is_success
 
         async def mail_after_change(**change):
-            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
-            await settled(house, series)
-            return mails(house)[-1][1].get_body(("plain",)).get_content()
+            assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
+            await wait_for_series(platform, series)
+            return mails(platform)[-1][1].get_body(("plain",)).get_content()
 
         moved = await mail_after_change(event=dates[2], patch={"venue": "Quay 12"})
         assert ("Quay 12" in moved, "full price" in moved) == (True, False)
         assert "The visit returns to your pass." in await mail_after_change(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
-            assert "Only 2 more dates are planned" in (await house.public.get(page)).text
+            assert "Only 2 more dates are planned" in (await platform.public.get(page)).text
         await mail_after_change(event=dates[0], what="cancel")
-        assert sale not in (await house.public.get(f"/e/acme/{series}")).text
+        assert sale not in (await platform.public.get(f"/e/acme/{series}")).text
         for page in (f"/r/{link}", f"/e/{sale}"):
-            assert "No further dates are planned" in (await house.public.get(page)).text
+            assert "No further dates are planned" in (await platform.public.get(page)).text
         form = {"key": strong_key(), "name": "Bo", "email": "bo@example.org"}
-        assert (await house.public.post(f"/e/{sale}", data=form)).status_code == 409
-        refused = await house.register(sale, person("Bo", category="visits-3"))
+        assert (await platform.public.post(f"/e/{sale}", data=form)).status_code == 409
+        refused = await platform.register(sale, person("Bo", category="visits-3"))
         assert refused.status_code == 409, refused.text
 
 
 async def test_pass_page_paginates_the_dates():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **AT_DOOR
         )
-        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=11")
-        sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        address, pages = f"/r/{await a_card(house, sale)}?lang=en", []
+        series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=11")
+        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
+        address, pages = f"/r/{await buy_pass(platform, sale)}?lang=en", []
         for _ in range(2):
-            page = (await house.public.get(address)).text
+            page = (await platform.public.get(address)).text
             pages.append(re.findall(r'name="event" value="(evt_\w+)"', page))
             later = re.search(r'href="([^"]+)">Later dates<', page)
             address = unescape(later[1]) if later else ""
-        dates = [item["event"] for item in await dates_of(house, series)]
+        dates = [item["event"] for item in await dates_of(platform, series)]
         assert (pages, address) == ([dates[:8], dates[8:]], "")
 
 
@@ -344,70 +355,72 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
         {"key": "reduced", "title": "Reduced", "pools": ["few"]},
         {"key": "regular", "title": "Regular", "pools": ["many"]},
     ]
-    async with a_house() as house:
-        series, sale = await a_sale(house, pools=pools, categories=tickets)
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform, pools=pools, categories=tickets)
         for path in (f"acme/{series}", sale):
-            assert "Reduced: any dates" in (await house.public.get(f"/e/{path}?lang=en")).text, path
-        link, first = await a_card(house, sale), (await dates_of(house, series))[0]["event"]
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
+            assert "Reduced: any dates" in (await platform.public.get(f"/e/{path}?lang=en")).text, path
+        link, first = await buy_pass(platform, sale), (await dates_of(platform, series))[0]["event"]
+        page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert (first in page, " · Reduced" in page) == (True, True)
         assert ("1 left" in page, "15 left" in page) == (True, False)
-        assert (await house.register(first, person("Bo", category="reduced"))).status_code == 201
-        assert first not in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert (await platform.register(first, person("Bo", category="reduced"))).status_code == 201
+        assert first not in (await platform.public.get(f"/r/{link}?lang=en")).text
 
 
 async def test_pass_invoice_shows_the_validity_period():
-    async with a_house() as house:
-        await house.adopted()
-        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
-        _, sale = await a_sale(house)
-        link = await a_card(house, sale)
-        [invoice] = (await invoiced(house, link))["items"]
-        until = (await house.public.get(f"/v1/registrations/{link}/visits")).json()["valid_until"]
-        pdf = await house.public.get(f"/v1/registrations/{link}/invoices/{invoice['id']}/pdf")
+    async with running_platform() as platform:
+        await platform.adopted()
+        assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
+        _, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        [invoice] = (await request_invoice(platform, link))["items"]
+        until = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()["valid_until"]
+        pdf = await platform.public.get(f"/v1/registrations/{link}/invoices/{invoice['id']}/pdf")
         last = datetime.fromisoformat(until) - timedelta(minutes=1)
-        text = " ".join(words(pdf.content).split())
+        text = " ".join(text_of_pdf(pdf.content).split())
         assert f"– {last.astimezone(ZoneInfo('Europe/Berlin')):%-d %B %Y}" in text, text
-        assert len((await invoiced(house, link))["items"]) == 1, "the invoice needs no correction"
+        assert len((await request_invoice(platform, link))["items"]) == 1, "the invoice needs no correction"
 
 
 async def test_pay_at_door_invoice_for_a_pass_names_no_day():
-    async with a_house() as house:
-        await house.adopted()
-        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
-        _, sale = await a_sale(house)
+    async with running_platform() as platform:
+        await platform.adopted()
+        assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
+        _, sale = await create_pass_sale(platform)
         for wish in ({"invoice": {}}, {}):
-            link = (await house.register(sale, person("Ada", category="visits-3") | wish)).json()["link"]
+            link = (await platform.register(sale, person("Ada", category="visits-3") | wish)).json()["link"]
             listed = f"/v1/registrations/{link}/invoices"
-            view = (await house.public.get(listed)).json() if wish else await invoiced(house, link)
-            pdf = await house.public.get(f"{listed}/{view['items'][0]['id']}/pdf")
-            assert "Please pay €30.00 at the entrance." in " ".join(words(pdf.content).split())
+            view = (
+                (await platform.public.get(listed)).json() if wish else await request_invoice(platform, link)
+            )
+            pdf = await platform.public.get(f"{listed}/{view['items'][0]['id']}/pdf")
+            assert "Please pay €30.00 at the entrance." in " ".join(text_of_pdf(pdf.content).split())
 
 
 async def test_withdrawal_has_two_steps_and_is_confirmed_to_the_chosen_address():
     """The button labels are prescribed by law."""
-    async with a_house() as house:
-        _, sale = await a_sale(house)
-        link = await a_card(house, sale)
-        assert "Withdraw from contract here" in (await house.public.get(f"/r/{link}?lang=en")).text
-        assert "Vertrag widerrufen" in (await house.public.get(f"/r/{link}?lang=de")).text
-        assert "Se rétracter du contrat ici" in (await house.public.get(f"/r/{link}?lang=fr")).text
-        page = await house.public.get(f"/r/{link}/withdraw?lang=en")
+    async with running_platform() as platform:
+        _, sale = await create_pass_sale(platform)
+        link = await buy_pass(platform, sale)
+        assert "Withdraw from contract here" in (await platform.public.get(f"/r/{link}?lang=en")).text
+        assert "Vertrag widerrufen" in (await platform.public.get(f"/r/{link}?lang=de")).text
+        assert "Se rétracter du contrat ici" in (await platform.public.get(f"/r/{link}?lang=fr")).text
+        page = await platform.public.get(f"/r/{link}/withdraw?lang=en")
         assert "Confirm withdrawal" in page.text
         assert "You get €30 back." in page.text
         key = re.search(r'name="key" value="(\w+)"', page.text)[1]
         form = {"key": key, "name": "Ada", "email": "ada"}
-        assert (await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)).status_code == 422
+        assert (await platform.public.post(f"/r/{link}/withdraw?lang=en", data=form)).status_code == 422
         form["email"] = "other@example.org"
-        response = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
+        response = await platform.public.post(f"/r/{link}/withdraw?lang=en", data=form)
         assert response.status_code == 303, response.text
-        page = (await house.public.get(response.headers["location"])).text
+        page = (await platform.public.get(response.headers["location"])).text
         assert "You have withdrawn from the contract" in page
-        again = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
+        again = await platform.public.post(f"/r/{link}/withdraw?lang=en", data=form)
         for path in (again.headers["location"], unescape(re.findall(r'data-page="([^"]+)', page)[0])):
-            assert "You have withdrawn" in (await house.public.get(path)).text, "resubmitted or reloaded"
+            assert "You have withdrawn" in (await platform.public.get(path)).text, "resubmitted or reloaded"
         assert "Withdraw from contract here" not in page
-        ((recipient, mail),) = mails(house)
+        ((recipient, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
         assert recipient == "other@example.org"
         assert re.search(
@@ -416,37 +429,37 @@ async def test_withdrawal_has_two_steps_and_is_confirmed_to_the_chosen_address()
 
 
 async def test_test_mode_pass_says_that_it_cannot_book_dates():
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         account = {"provider": "practice"}
-        assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
-        _, sale = await a_sale(house, payment={"online": {}})
-        assert "pass can’t book dates." in (await house.public.get(f"/e/{sale}?lang=en")).text
-        (offer,) = (await house.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-        link = (await house.register(sale, person(category=offer["key"]))).json()["link"]
-        payment = (await begun(house, link))["id"]
-        assert (await house.public.post(f"/practice-payments/{payment}", data={"do": "pay"})).is_redirect
-        await house.public.get(f"/r/{link}/paid")
-        page = (await house.public.get(f"/r/{link}?lang=en&all=1")).text
+        assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
+        _, sale = await create_pass_sale(platform, payment={"online": {}})
+        assert "pass can’t book dates." in (await platform.public.get(f"/e/{sale}?lang=en")).text
+        (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
+        link = (await platform.register(sale, person(category=offer["key"]))).json()["link"]
+        payment = (await start_online_payment(platform, link))["id"]
+        assert (await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"})).is_redirect
+        await platform.public.get(f"/r/{link}/paid")
+        page = (await platform.public.get(f"/r/{link}?lang=en&all=1")).text
         assert "3 of 3 visits left" in page
         assert ("pass can’t book dates." in page, 'name="event"' in page) == (True, False)
 
 
-async def changed(house, series, **change):
+async def change_later_dates(platform, series, **change):
     """Change all later dates and return the updated sale event."""
-    response = await house.organizer.post(f"/v1/series/{series}/changes", json=change)
+    response = await platform.organizer.post(f"/v1/series/{series}/changes", json=change)
     assert response.is_success, response.text
-    return await sale_of(house, series)
+    return await sale_of(platform, series)
 
 
-async def sale_of(house, series):
+async def sale_of(platform, series):
     """Wait for pending series updates and return the event that sells the passes."""
-    await settled(house, series)
-    sale = (await house.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
-    return (await house.organizer.get(f"/v1/events/{sale}")).json()
+    await wait_for_series(platform, series)
+    sale = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
+    return (await platform.organizer.get(f"/v1/events/{sale}")).json()
 
 
-def evening(percent, *parts):
+def evening_ticket_types(percent, *parts):
     """Return one €20 ticket type with this VAT rate and the given (amount, rate) parts."""
     parts = [{"title": "Clay", "amount_minor": amount, "tax_percent": rate} for amount, rate in parts]
     price = {"amount_minor": 2000, "currency": "EUR"}
@@ -463,18 +476,20 @@ def taxes(sale):
 
 @pytest.mark.parametrize("all_drafts", [True, False])
 async def test_pass_sale_opens_with_the_draft_dates_and_uses_their_final_vat(all_drafts):
-    async with a_house() as house:
+    async with running_platform() as platform:
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-        body = EVENT | AT_DOOR | times | {"categories": evening(0)}
-        first = (await house.organizer.post("/v1/events", json=body)).json()["id"]
-        series = await a_series(house, event=first)
-        created = await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
-        assert (created.json()["open"], (await sale_of(house, series))["status"]) == (False, "draft")
-        await house.organizer.patch(f"/v1/events/{first}", json={"categories": evening(19, (500, 7))})
-        await house.organizer.post(f"/v1/events/{first}/open")
+        body = EVENT | AT_DOOR | times | {"categories": evening_ticket_types(0)}
+        first = (await platform.organizer.post("/v1/events", json=body)).json()["id"]
+        series = await create_weekly_series(platform, event=first)
+        created = await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
+        assert (created.json()["open"], (await sale_of(platform, series))["status"]) == (False, "draft")
+        await platform.organizer.patch(
+            f"/v1/events/{first}", json={"categories": evening_ticket_types(19, (500, 7))}
+        )
+        await platform.organizer.post(f"/v1/events/{first}/open")
         if all_drafts:
-            await changed(house, series, event=first, what="open")
-        sale = await sale_of(house, series)
+            await change_later_dates(platform, series, event=first, what="open")
+        sale = await sale_of(platform, series)
         assert (sale["status"], taxes(sale)) == ("open", (19, (750, 7)))
 
 
@@ -482,27 +497,27 @@ async def test_new_wording_alone_does_not_change_the_sale(monkeypatch):
     """New wording applies only when the title changes, so two releases do not overwrite each other's
     texts.
     """
-    async with a_house() as house:
-        series, _ = await a_sale(house)
-        first = (await dates_of(house, series))[0]["event"]
-        before = await sale_of(house, series)
+    async with running_platform() as platform:
+        series, _ = await create_pass_sale(platform)
+        first = (await dates_of(platform, series))[0]["event"]
+        before = await sale_of(platform, series)
         for language in LANGUAGES:
             monkeypatch.setitem(texts(language, "series")["card"], "title", "{title}: reworded")
             monkeypatch.setitem(texts(language, "series")["card"], "begin", "Reworded.")
-        updated = await changed(house, series, event=first, patch={"venue": "Quay 12"})
+        updated = await change_later_dates(platform, series, event=first, patch={"venue": "Quay 12"})
         assert (updated["title"], updated["form"]) == (before["title"], before["form"])
-        updated = await changed(house, series, event=first, patch={"title": "Clay: basics"})
+        updated = await change_later_dates(platform, series, event=first, patch={"title": "Clay: basics"})
         assert updated["title"]["values"]["en"] == "Clay: basics: reworded"
 
 
 @pytest.mark.parametrize("of_event", [[], ["fr"]])
 async def test_generated_texts_have_only_the_offered_languages(of_event):
     """Otherwise each installed language would appear on the pages and in the mails of every organizer."""
-    async with a_house() as house:
-        (await house.organizer.put("/v1/branding", json={"languages": ["en"]})).raise_for_status()
-        series, _ = await a_sale(house, title="Clay", languages=of_event)
-        await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 5})
-        sale = await sale_of(house, series)
+    async with running_platform() as platform:
+        (await platform.organizer.put("/v1/branding", json={"languages": ["en"]})).raise_for_status()
+        series, _ = await create_pass_sale(platform, title="Clay", languages=of_event)
+        await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 5})
+        sale = await sale_of(platform, series)
         first, second = sale["categories"]
         label = sale["form"]["questions"][-1]["label"]
         for text in (sale["title"], sale["description"], label, first["title"], second["summary"]):
@@ -513,57 +528,62 @@ async def test_the_sale_is_renamed_wherever_a_translation_puts_the_title(monkeyp
     """Translators may reorder placeholders."""
     for language in LANGUAGES:
         monkeypatch.setitem(texts(language, "series")["card"], "title", "Karnet: {title}")
-    async with a_house() as house:
-        series, _ = await a_sale(house)
-        first = (await dates_of(house, series))[0]["event"]
-        sale = await changed(house, series, event=first, patch={"title": "Clay"})
+    async with running_platform() as platform:
+        series, _ = await create_pass_sale(platform)
+        first = (await dates_of(platform, series))[0]["event"]
+        sale = await change_later_dates(platform, series, event=first, patch={"title": "Clay"})
         assert sale["title"]["values"]["en"] == "Karnet: Clay"
 
 
 async def test_pass_sale_inherits_series_changes_unless_edited_manually():
     """Existing holders are not notified and keep their invoices."""
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        series, sale = await a_sale(house, categories=evening(19, (500, 7)))
-        first = (await dates_of(house, series))[0]["event"]
-        assert taxes(await sale_of(house, series)) == (19, (750, 7))
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        series, sale = await create_pass_sale(platform, categories=evening_ticket_types(19, (500, 7)))
+        first = (await dates_of(platform, series))[0]["event"]
+        assert taxes(await sale_of(platform, series)) == (19, (750, 7))
         buyer = person("Ada", category="visits-3")
-        ada = (await house.register(sale, buyer)).json()["registration"]["id"]
-        await house.organizer.post(
+        ada = (await platform.register(sale, buyer)).json()["registration"]["id"]
+        await platform.organizer.post(
             f"/v1/registrations/{ada}/payments", json={"amount_minor": 3000, "source": "by_hand"}
         )
-        await invoiced(house, ada)
+        await request_invoice(platform, ada)
         account = {"account_holder": "Clay Club", "iban": "DE02120300000000202051"}
         form = {"version": 2, "questions": [{"key": "level", "kind": "text", "label": "Your level"}]}
-        patch = {"title": "Clay", "categories": evening(7), "payment": {"transfer": account}, "form": form}
-        updated = await changed(house, series, event=first, patch=patch)
+        patch = {
+            "title": "Clay",
+            "categories": evening_ticket_types(7),
+            "payment": {"transfer": account},
+            "form": form,
+        }
+        updated = await change_later_dates(platform, series, event=first, patch=patch)
         assert (taxes(updated), updated["title"]["values"]["en"][:5]) == ((7,), "Clay:")
         assert (updated["payment"]["at_door"], updated["payment"]["transfer"]["account_holder"]) == (
             False,
             "Clay Club",
         )
         assert [item["key"] for item in updated["form"]["questions"]] == ["level", "begin"]
-        await house.organizer.patch(f"/v1/series/{series}", json={"rule": "FREQ=WEEKLY;COUNT=8"})
-        assert (await sale_of(house, series))["ends_at"] == "2031-05-06T19:00"
+        await platform.organizer.patch(f"/v1/series/{series}", json={"rule": "FREQ=WEEKLY;COUNT=8"})
+        assert (await sale_of(platform, series))["ends_at"] == "2031-05-06T19:00"
         manual_changes = {
             "title": "Ten evenings",
             "categories": [updated["categories"][0] | {"tax_percent": 10}],
         }
-        assert (await house.organizer.patch(f"/v1/events/{sale}", json=manual_changes)).is_success
-        updated = await changed(
-            house, series, event=first, patch={"title": "Wheel", "categories": evening(19)}
+        assert (await platform.organizer.patch(f"/v1/events/{sale}", json=manual_changes)).is_success
+        updated = await change_later_dates(
+            platform, series, event=first, patch={"title": "Wheel", "categories": evening_ticket_types(19)}
         )
         assert (taxes(updated), updated["title"]["values"]["en"]) == ((10,), "Ten evenings")
-        assert len((await house.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]) == 1
-        assert NoticeKind.EVENT_CHANGED not in await notices_of(house)
-        assert (await house.organizer.delete(f"/v1/series/{series}")).is_success
-        assert (await house.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
+        assert len((await platform.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]) == 1
+        assert NoticeKind.EVENT_CHANGED not in await notices_of(platform)
+        assert (await platform.organizer.delete(f"/v1/series/{series}")).is_success
+        assert (await platform.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
 
 
 async def test_bank_transfer_cutoff_does_not_apply_to_passes():
-    async with a_house() as house:
+    async with running_platform() as platform:
         payment = {"transfer": TERMS["payment"]["transfer"] | {"ends_days": 5}}
-        _, sale = await a_sale(house, payment=payment)
-        assert await a_card(house, sale)
-        page = (await house.public.get(f"/e/{sale}?step=details")).text
+        _, sale = await create_pass_sale(platform, payment=payment)
+        assert await buy_pass(platform, sale)
+        page = (await platform.public.get(f"/e/{sale}?step=details")).text
         assert ("bank transfer" in page, "before the event" in page) == (True, False)

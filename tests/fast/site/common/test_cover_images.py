@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from xml.etree import ElementTree
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT
+from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT
 from veltrix.site.common.cover_images import cover_svg
 
 
@@ -20,8 +20,8 @@ def test_cover_is_deterministic_small_varied_and_in_the_brand_colour():
 
 
 async def test_console_serves_the_cover_of_a_draft():
-    async with a_console() as (house, _, browser):
-        event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
+    async with running_console() as (platform, _, browser):
+        event = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
         member = await browser()
         await member.open(f"/console/events/{event}/cover")
         assert member.page.text == cover_svg(event)

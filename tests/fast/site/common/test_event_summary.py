@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.house import EVENT, a_house
+from tests.support.platform import EVENT, running_platform
 from tests.support.site.ticket_form import words
 
 
@@ -20,9 +20,9 @@ from tests.support.site.ticket_form import words
 )
 async def test_page_shows_date_and_hours(starts, ends, date, hours):
     """An event that ends shortly after midnight is shown as one day."""
-    async with a_house() as house:
-        event = await house.open_event(starts_at=starts, ends_at=ends)
-        text = (await house.public.get(f"/e/{event}?lang=en")).text.replace("\u00a0", " ")
+    async with running_platform() as platform:
+        event = await platform.open_event(starts_at=starts, ends_at=ends)
+        text = (await platform.public.get(f"/e/{event}?lang=en")).text.replace("\u00a0", " ")
         assert f"{date} {hours}" in words(text)
 
 
@@ -39,9 +39,9 @@ async def test_page_shows_date_and_hours(starts, ends, date, hours):
     ],
 )
 async def test_physical_venue_has_a_map_link_and_online_event_a_time_zone(venue, place, map_query):
-    async with a_house() as house:
-        event = await house.open_event(venue=venue)
-        text = (await house.public.get(f"/e/{event}?lang=en")).text
+    async with running_platform() as platform:
+        event = await platform.open_event(venue=venue)
+        text = (await platform.public.get(f"/e/{event}?lang=en")).text
         assert place in words(text)
         assert re.findall(r'maps/search/\?api=1&amp;query=([^"]+)', text) == (
             [map_query] if map_query else []
@@ -50,11 +50,11 @@ async def test_physical_venue_has_a_map_link_and_online_event_a_time_zone(venue,
 
 
 async def test_published_event_has_a_calendar_file_with_a_plain_text_description():
-    async with a_house() as house:
-        event = await house.open_event(description="**Bring** a [map](https://example.org/map)")
-        entry = await house.public.get(f"/e/{event}/calendar.ics")
+    async with running_platform() as platform:
+        event = await platform.open_event(description="**Bring** a [map](https://example.org/map)")
+        entry = await platform.public.get(f"/e/{event}/calendar.ics")
         assert entry.headers["content-type"] == "text/calendar; charset=utf-8"
         assert "DESCRIPTION:Bring a map (https://example.org/map)" in entry.text
         assert entry.text.count("BEGIN:VEVENT") == 1
-        draft = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "later"})).json()["id"]
-        assert (await house.public.get(f"/e/{draft}/calendar.ics")).status_code == 404
+        draft = (await platform.organizer.post("/v1/events", json=EVENT | {"slug": "later"})).json()["id"]
+        assert (await platform.public.get(f"/e/{draft}/calendar.ics")).status_code == 404

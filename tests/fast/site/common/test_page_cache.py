@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, registrations
 from veltrix.adapters.system import SystemClock
@@ -30,71 +30,73 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
     """Tracking, cookies, forged hosts and other spellings of the languages change nothing."""
     rendered, render = [], Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         wall_clock.freeze()
         forged = {"host": "evil.example", "x-forwarded-host": "evil.example", "cookie": "a=b"}
-        first = await house.public.get(
+        first = await platform.public.get(
             f"/e/{event}?utm_source=a", headers=forged | {"accept-language": "de-DE,de;q=0.9,en;q=0.8"}
         )
         assert "evil" not in first.text and "utm_" not in first.text
         conditional_headers = {"accept-language": "de-DE,en;q=0.5", "if-none-match": first.headers["etag"]}
-        again = await house.public.get(f"/e/{event}?fbclid=b", headers=conditional_headers)
+        again = await platform.public.get(f"/e/{event}?fbclid=b", headers=conditional_headers)
         assert (again.status_code, again.content, len(rendered)) == (304, b"", 1)
-        await house.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
-        assert "Gala" in (await house.public.get(f"/e/{event}", headers=conditional_headers)).text
+        await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
+        assert "Gala" in (await platform.public.get(f"/e/{event}", headers=conditional_headers)).text
 
 
 @pytest.mark.parametrize("query", ["", "?step=details&js=1&n.std=2"])
 async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query, monkeypatch):
     rendered, render = [], Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
         wall_clock.freeze()
         counts = []
         for number in range(5):
-            await house.public.get(f"/e/{event}")  # reads the ledger, which the details do once a second
-            await house.public.get(f"/e/{event}{query}")
+            await platform.public.get(f"/e/{event}")  # reads the ledger, which the details do once a second
+            await platform.public.get(f"/e/{event}{query}")
             counts.append(len(rendered))
-            await house.register(event, person(f"P{number}"))
+            await platform.register(event, person(f"P{number}"))
     assert counts[0] == counts[1] == counts[2] < counts[3] < counts[4]
 
 
 @pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
 async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
     """The proxy's cache lifetime allows one second for rounding."""
-    async with a_house() as house:
-        at_s = house.clock.now_ms() // 1000 + 3600
-        event = await house.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])
+    async with running_platform() as platform:
+        at_s = platform.clock.now_ms() // 1000 + 3600
+        event = await platform.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])
         for path in (f"/e/{event}", "/e/acme"):
             pages = []
             for before_ms in (60_000, 2_500, 900, 0):
                 wall_clock.freeze(at_s * 1000 - before_ms)
-                pages.append(await house.public.get(path))
+                pages.append(await platform.public.get(path))
             assert [page.headers["cache-control"].rpartition("=")[2] for page in pages] == list("3103")
             assert pages[2].text != pages[3].text
 
 
 async def test_cached_form_without_an_idempotency_key_needs_a_second_submit():
     """JavaScript normally adds the key. Otherwise the server returns the form with one."""
-    async with a_house() as house:
-        event = await house.open_event(**MEETUP)
-        form = ADA | Outline((await house.public.get(f"/e/{event}")).text).hidden
+    async with running_platform() as platform:
+        event = await platform.open_event(**MEETUP)
+        form = ADA | Outline((await platform.public.get(f"/e/{event}")).text).hidden
         assert form["key"] == ""
-        page = await house.public.post(f"/e/{event}", data=form)
+        page = await platform.public.post(f"/e/{event}", data=form)
         assert texts("en", "pages")["check_order"] in page.text
         assert page.headers["cache-control"].startswith("private")
-        assert await registrations(house, event) == []
+        assert await registrations(platform, event) == []
         for _ in range(2):
-            assert (await house.public.post(f"/e/{event}", data=Outline(page.text).values)).status_code == 303
-        assert len(await registrations(house, event)) == 1
+            assert (
+                await platform.public.post(f"/e/{event}", data=Outline(page.text).values)
+            ).status_code == 303
+        assert len(await registrations(platform, event)) == 1
 
 
 @pytest.mark.parametrize("query", ["code=x", "new_code=x", "replaces=x", "step=details", "js=1&code=x"])
 async def test_personal_pages_are_private(query):
-    async with a_house() as house:
-        page = await house.public.get(f"/e/{await house.open_event()}?{query}")
+    async with running_platform() as platform:
+        page = await platform.public.get(f"/e/{await platform.open_event()}?{query}")
         assert page.headers["cache-control"] == "private, no-cache"
 
 
@@ -133,19 +135,19 @@ def test_content_encoding_follows_client_weights_then_best_compression(accepted,
 
 
 async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
-    async with a_house(quick(rate_per_address_per_s=0.1, rate_burst_per_address=1)) as house:
-        await house.public.get("/")
-        page = await house.public.get("/")
+    async with running_platform(quick(rate_per_address_per_s=0.1, rate_burst_per_address=1)) as platform:
+        await platform.public.get("/")
+        page = await platform.public.get("/")
         assert (page.status_code, 'role="alert"' in page.text) == (429, False)
         assert int(page.headers["refresh"]) >= int(page.headers["retry-after"])
-        style = await house.public.get("/assets/kit.css", headers={"accept-encoding": "gzip"})
+        style = await platform.public.get("/assets/kit.css", headers={"accept-encoding": "gzip"})
         assert (style.headers["content-encoding"], style.headers["vary"]) == ("gzip", "Accept-Encoding")
 
 
 async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
-    async with a_house() as house:
-        await house.open_event()
-        queries, reads = house.service.base.ports.queries, []
+    async with running_platform() as platform:
+        await platform.open_event()
+        queries, reads = platform.service.base.ports.queries, []
         read = queries.event_ids
 
         async def slow_event_ids(organizer):
@@ -154,5 +156,5 @@ async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
             return await read(organizer)
 
         monkeypatch.setattr(queries, "event_ids", slow_event_ids)
-        pages = await asyncio.gather(*(house.public.get("/e/acme") for _ in range(10)))
+        pages = await asyncio.gather(*(platform.public.get("/e/acme") for _ in range(10)))
         assert ({page.status_code for page in pages}, reads) == ({200}, ["acme"])

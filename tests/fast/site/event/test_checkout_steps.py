@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import CONFERENCE, details, order_button, registrations, shown, total
+from tests.support.site.ticket_form import CONFERENCE, details, fetch_html, order_button, registrations, total
 from veltrix.domain import limits
 from veltrix.site.event.recent_registrations import cookie_name
 
@@ -16,37 +16,37 @@ MEETUP = {"categories": [{"key": "free", "title": "Admission"}]}
 
 async def test_the_event_page_is_the_same_for_everybody():
     """The page has no idempotency key, personal field or cookie, so a proxy may cache it."""
-    async with a_house() as house:
-        event = await house.open_event()
-        first, second = [await house.public.get(f"/e/{event}") for _ in range(2)]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        first, second = [await platform.public.get(f"/e/{event}") for _ in range(2)]
         assert first.text == second.text and "set-cookie" not in first.headers
         assert Outline(first.text).values == {"n.std": "0", "n.vip": "0", "lang": "en"}
 
 
 async def test_details_step_needs_neither_ledger_nor_processor(monkeypatch):
     monkeypatch.setattr(limits, "CHECKOUT_VIEW_FRESH_S", 600.0)
-    async with a_house() as house:
+    async with running_platform() as platform:
         code = {"code": "HALF", "discount": {"percent": 50}}
-        event = await house.open_event(access_codes=[code])
-        await house.public.get(f"/e/{event}?code=half")
-        await house.pause()
+        event = await platform.open_event(access_codes=[code])
+        await platform.public.get(f"/e/{event}?code=half")
+        await platform.pause()
         with monkeypatch.context() as patch:
-            patch.setattr(house.service.base.ports.queries, "event", None)
-            assert total(await shown(house, f"/e/{event}?step=details&n.std=2")) == "€50.00"
-            page = await shown(house, f"/e/{event}?step=details&n.std=2&code=half")
-            again = await house.public.post(f"/e/{event}", data=Outline(page).values | {"redraw": "total"})
+            patch.setattr(platform.service.base.ports.queries, "event", None)
+            assert total(await fetch_html(platform, f"/e/{event}?step=details&n.std=2")) == "€50.00"
+            page = await fetch_html(platform, f"/e/{event}?step=details&n.std=2&code=half")
+            again = await platform.public.post(f"/e/{event}", data=Outline(page).values | {"redraw": "total"})
         assert total(page) == total(again.text) == "€25.00"
 
 
 async def test_chosen_addons_are_assigned_to_compatible_tickets():
-    async with a_house() as house:
-        event = await house.open_event(**CONFERENCE)
-        page = await details(house, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
+    async with running_platform() as platform:
+        event = await platform.open_event(**CONFERENCE)
+        page = await details(platform, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
         form = Outline(page).values | ADA
         assert [form[name] for name in ("s0.g.slot", "s1.g.slot", "s0.a.eat")] == ["rust", "go", "eat"]
         assert total(page) == "€225.00"
-        assert (await house.public.post(f"/e/{event}", data=form)).status_code == 303
-        (order,) = await registrations(house, event)
+        assert (await platform.public.post(f"/e/{event}", data=form)).status_code == 303
+        (order,) = await registrations(platform, event)
         assert len(order["seats"]) == 6
 
 
@@ -60,25 +60,27 @@ async def test_chosen_addons_are_assigned_to_compatible_tickets():
     ],
 )
 async def test_invalid_selection_returns_to_the_ticket_step_with_a_message(query, message):
-    async with a_house() as house:
-        page = await details(house, await house.open_event(**CONFERENCE, seats_per_registration=4), query)
+    async with running_platform() as platform:
+        page = await details(
+            platform, await platform.open_event(**CONFERENCE, seats_per_registration=4), query
+        )
         assert message in page and "n.conf" in Outline(page).fields
 
 
 async def test_form_values_survive_going_back_entering_codes_and_switching_language():
     size = {"key": "size", "label": "Size?", "scope": "seat"}
     code = {"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}}
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             **CONFERENCE, form={"version": 1, "questions": [size]}, access_codes=[code]
         )
 
         async def press(fields, language="en", **overrides):
             return Outline(
-                (await house.public.post(f"/e/{event}?lang={language}", data=fields | overrides)).text
+                (await platform.public.post(f"/e/{event}?lang={language}", data=fields | overrides)).text
             )
 
-        form = Outline(await details(house, event, "n.conf=2&n.eat=1")).values
+        form = Outline(await details(platform, event, "n.conf=2&n.eat=1")).values
         typed = ADA | {"s1.q.size": "L", "s1.a.eat": "eat", "key": form["key"]}
         del form["s0.a.eat"]
         tickets = await press(form | typed, redraw="tickets")
@@ -88,83 +90,88 @@ async def test_form_values_survive_going_back_entering_codes_and_switching_langu
         tickets = await press(tickets.values, "de")
         form = (await press(tickets.values | {"n.day": "1"}, step="details")).values
         assert form.items() >= (typed | {"s2.category": "day", "total": "12500", "code": "half"}).items()
-        assert "s0.a.eat" not in form and await registrations(house, event) == []
+        assert "s0.a.eat" not in form and await registrations(platform, event) == []
 
 
 async def test_addon_ticked_in_the_details_shows_the_new_total_before_ordering():
-    async with a_house() as house:
-        event = await house.open_event(**CONFERENCE)
-        form = Outline(await details(house, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
-        review = await house.public.post(f"/e/{event}", data=form)
+    async with running_platform() as platform:
+        event = await platform.open_event(**CONFERENCE)
+        form = Outline(await details(platform, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
+        review = await platform.public.post(f"/e/{event}", data=form)
         assert (review.status_code, total(review.text)) == (409, "€250.00")
-        assert await registrations(house, event) == []
-        assert (await house.public.post(f"/e/{event}", data=Outline(review.text).values)).status_code == 303
+        assert await registrations(platform, event) == []
+        assert (
+            await platform.public.post(f"/e/{event}", data=Outline(review.text).values)
+        ).status_code == 303
 
 
 async def test_free_event_has_a_one_step_form_with_and_without_javascript():
-    async with a_house() as house:
-        event = await house.open_event(**MEETUP)
-        page = await shown(house, f"/e/{event}")
+    async with running_platform() as platform:
+        event = await platform.open_event(**MEETUP)
+        page = await fetch_html(platform, f"/e/{event}")
         assert (Outline(page).fields, order_button(page)) == (
             ["name", "email", "n.free"],
             "Register for free",
         )
         form = Outline(page).values | ADA | {"n.free": "2", "key": strong_key()}
-        by_script = await house.public.post(
+        by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=0",
             data=form | {"language": "en", "locale": "en"},
             headers={"idempotency-key": form["key"]},
         )
-        by_form = await house.public.post(f"/e/{event}", data=form)
+        by_form = await platform.public.post(f"/e/{event}", data=form)
         assert by_form.headers["location"].startswith(f"/r/{by_script.json()['link']}?")
-        (order,) = await registrations(house, event)
+        (order,) = await registrations(platform, event)
         assert len(order["seats"]) == 2
 
 
 async def test_only_an_order_payable_online_redirects_to_the_payment():
-    async with a_house() as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}, "at_door": True})
-        form = Outline(await details(house, event)).values | ADA
-        location = (await house.public.post(f"/e/{event}", data=form)).headers["location"]
-        direct = [await house.public.get(location.removesuffix("&form=1")) for _ in range(2)]
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(payment={"online": {}, "at_door": True})
+        form = Outline(await details(platform, event)).values | ADA
+        location = (await platform.public.post(f"/e/{event}", data=form)).headers["location"]
+        direct = [await platform.public.get(location.removesuffix("&form=1")) for _ in range(2)]
         (provider,) = {response.headers["location"] for response in direct}
         assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
-        assert f'content="0;url={provider}"' in await shown(house, location)
-        house.public.cookies.clear()
+        assert f'content="0;url={provider}"' in await fetch_html(platform, location)
+        platform.public.cookies.clear()
         at_door = form | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
-        assert (await house.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
-        waiting = (await house.register(event, person("Eve", 2))).json()["link"]
-        assert (await house.public.get(f"/r/{waiting}/checkout")).headers["location"].endswith("register")
+        assert (
+            (await platform.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
+        )
+        waiting = (await platform.register(event, person("Eve", 2))).json()["link"]
+        assert (await platform.public.get(f"/r/{waiting}/checkout")).headers["location"].endswith("register")
 
 
 async def test_waiting_page_redirects_to_the_payment_once_decided():
-    async with a_house() as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}})
-        await house.pause()
-        receipt = (await house.register(event, prefer="respond-async")).headers["location"]
-        await house.decide()
-        await house.public.get(receipt, headers={"prefer": "wait=5"})
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(payment={"online": {}})
+        await platform.pause()
+        receipt = (await platform.register(event, prefer="respond-async")).headers["location"]
+        await platform.decide()
+        await platform.public.get(receipt, headers={"prefer": "wait=5"})
         assert (
-            "/checkout?" in (await house.public.get(f"/d/{receipt.rpartition('/')[2]}")).headers["location"]
+            "/checkout?"
+            in (await platform.public.get(f"/d/{receipt.rpartition('/')[2]}")).headers["location"]
         )
 
 
 async def test_only_a_ticket_without_an_alternative_is_preselected():
     """A ticket type is preselected if it is the only one for the event or the access code."""
     code = {"code": "HALF", "categories": ["vip"], "discount": {"percent": 50}}
-    async with a_house() as house:
-        event = await house.open_event(access_codes=[code])
+    async with running_platform() as platform:
+        event = await platform.open_event(access_codes=[code])
         for query in "code=half", "n.std=0&n.vip=0&new_code=half":
-            values = Outline(await shown(house, f"/e/{event}?{query}")).values
+            values = Outline(await fetch_html(platform, f"/e/{event}?{query}")).values
             assert (values["n.std"], values["n.vip"]) == ("0", "1")
-        one_each = await house.open_event(seats_per_registration=1)
-        assert "s0.category" not in Outline(await shown(house, f"/e/{one_each}")).values
+        one_each = await platform.open_event(seats_per_registration=1)
+        assert "s0.category" not in Outline(await fetch_html(platform, f"/e/{one_each}")).values
 
 
 async def test_every_ticket_shows_the_field_for_its_name():
     """A parent who registers a child does not have to find a link first."""
-    async with a_house() as house:
-        page = await details(house, await house.open_event(attendee_names=True), "n.std=2")
+    async with running_platform() as platform:
+        page = await details(platform, await platform.open_event(attendee_names=True), "n.std=2")
         assert {"s0.attendee", "s1.attendee"} <= set(Outline(page).fields) and "data-reveal" not in page

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.support.house import EVENT, a_house, person
-from tests.support.site.ticket_form import details, registrations, shown, submitted, total
+from tests.support.platform import EVENT, person, running_platform
+from tests.support.site.ticket_form import details, fetch_html, registrations, submit_order_form, total
 
 CHOSEN = {"key": "conf", "title": "Evening", "price": {"amount_minor": 2500}, "minimum_minor": 1000}
 FIXED = {"key": "fix", "title": "Gala", "price": {"amount_minor": 9000}}
@@ -19,19 +19,19 @@ EVENING = {
 
 
 async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
-    async with a_house() as house:
-        event = await house.open_event(**EVENING)
-        page = await shown(house, f"/e/{event}")
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENING)
+        page = await fetch_html(platform, f"/e/{event}")
         assert "from €10" in page
-        form = await details(house, event)
+        form = await details(platform, event)
         assert "At least €10. Suggested: €25." in form
         assert re.search(
             r'name="s0.price.conf"[^>]* type="text" value="25.00"[^>]* inputmode="decimal"', form
         )
-        assert "<s>" not in (await shown(house, f"/e/{event}?code=half")).partition("Gala</b>")[0]
-        free = await house.open_event(categories=[CHOSEN | {"minimum_minor": 0}])
-        assert "Pay what you like" in await shown(house, f"/e/{free}")
-        assert ">Suggested: €25." in await details(house, free)
+        assert "<s>" not in (await fetch_html(platform, f"/e/{event}?code=half")).partition("Gala</b>")[0]
+        free = await platform.open_event(categories=[CHOSEN | {"minimum_minor": 0}])
+        assert "Pay what you like" in await fetch_html(platform, f"/e/{free}")
+        assert ">Suggested: €25." in await details(platform, free)
 
 
 @pytest.mark.parametrize(
@@ -39,26 +39,29 @@ async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
     [("12.5", "", 1250), ("12,50", "", 1250), ("€ 12,-", "", 1200), ("", "", 2500), ("40", "half", 2000)],
 )
 async def test_entered_or_suggested_price_is_charged_less_any_discount(typed, code, paid):
-    async with a_house() as house:
-        event = await house.open_event(**EVENING)
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENING)
         fields = {"s0.price.conf": typed, "code": code}
-        assert total((await submitted(house, event, redraw="total", **fields)).text) == f"€{paid / 100:.2f}"
-        assert (await submitted(house, event, **fields)).status_code == 303
-        (order,) = await registrations(house, event)
+        assert (
+            total((await submit_order_form(platform, event, redraw="total", **fields)).text)
+            == f"€{paid / 100:.2f}"
+        )
+        assert (await submit_order_form(platform, event, **fields)).status_code == 303
+        (order,) = await registrations(platform, event)
         assert [seat["price"]["amount_minor"] for seat in order["seats"]] == [paid]
 
 
 async def test_invalid_or_too_low_price_shows_a_field_error_and_keeps_the_input():
-    async with a_house() as house:
-        event = await house.open_event(**EVENING)
-        response = await submitted(house, event, **{"s0.price.conf": "much"})
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENING)
+        response = await submit_order_form(platform, event, **{"s0.price.conf": "much"})
         assert response.status_code == 422
         assert 'id="s0.price.conf-error">This is not an amount: write it like 12.50' in response.text
-        response = await submitted(house, event, **{"s0.price.conf": "12.500"})
+        response = await submit_order_form(platform, event, **{"s0.price.conf": "12.500"})
         assert (response.status_code, "can mean two amounts" in response.text) == (422, True)
-        response = await submitted(house, event, **{"s0.price.conf": "-12"})
+        response = await submit_order_form(platform, event, **{"s0.price.conf": "-12"})
         assert response.status_code == 422
-        response = await submitted(house, event, **{"s0.price.conf": "9"})
+        response = await submit_order_form(platform, event, **{"s0.price.conf": "9"})
         assert (response.status_code, 'conf-error">Please enter at least €10.' in response.text) == (
             422,
             True,
@@ -68,28 +71,28 @@ async def test_invalid_or_too_low_price_shows_a_field_error_and_keeps_the_input(
 
 @pytest.mark.parametrize("typed", ["4", "abc", "-7", "1.250"])
 async def test_invalid_price_shows_no_total(typed):
-    async with a_house() as house:
-        event = await house.open_event(**EVENING)
-        page = (await submitted(house, event, redraw="total", **{"s0.price.conf": typed})).text
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENING)
+        page = (await submit_order_form(platform, event, redraw="total", **{"s0.price.conf": typed})).text
         assert 'id="s0.price.conf-error"' in page and total(page) == "–"
 
 
 async def test_api_charges_the_suggested_price_unless_one_is_given():
-    async with a_house() as house:
-        event = await house.open_event(**EVENING)
-        usual = (await house.register(event, person(category="conf"))).json()["registration"]
+    async with running_platform() as platform:
+        event = await platform.open_event(**EVENING)
+        usual = (await platform.register(event, person(category="conf"))).json()["registration"]
         assert usual["payment"]["total_minor"] == 2500
         seats = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
-        custom = (await house.register(event, person("Eve") | {"seats": seats})).json()["registration"]
+        custom = (await platform.register(event, person("Eve") | {"seats": seats})).json()["registration"]
         assert [seat["price"]["amount_minor"] for seat in custom["seats"]] == [7000, 9000]
-        await house.organizer.patch(
+        await platform.organizer.patch(
             f"/v1/events/{event}", json={"categories": [CHOSEN | {"minimum_minor": 2000}, FIXED]}
         )
-        read = (await house.organizer.get(f"/v1/registrations/{custom['id']}")).json()["registration"]
+        read = (await platform.organizer.get(f"/v1/registrations/{custom['id']}")).json()["registration"]
         assert read["payment"]["total_minor"] == 16000
 
 
 async def test_chosen_prices_are_refused_until_the_rules_are_upgraded():
-    async with a_house(rules_version=6) as house:
-        response = await house.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
+    async with running_platform(rules_version=6) as platform:
+        response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
         assert response.json()["type"].endswith("upgrade_in_progress")

@@ -6,22 +6,22 @@ A draw combines a secret, committed to in advance, with a random value from the 
 import re
 
 from tests.support.draws import open_draw
-from tests.support.house import a_house, quick
+from tests.support.platform import quick, running_platform
 from veltrix.site.common.draw_paths import draw_page_path
 from veltrix.texts import STANDARD_LANGUAGES
 
 
 async def test_public_page_reveals_commitment_then_entries_then_secret_and_round():
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         ada = await draw.enter()
         path = draw_page_path(await draw.stored_event())
-        opened = await house.public.get(path)
+        opened = await platform.public.get(path)
         await draw.close()
-        closed = (await house.public.get(path)).text
+        closed = (await platform.public.get(path)).text
         event = await draw.finish()
-        done = (await house.public.get(path)).text
-        others = [await house.public.get(f"{path}?lang={language}") for language in STANDARD_LANGUAGES]
+        done = (await platform.public.get(path)).text
+        others = [await platform.public.get(f"{path}?lang={language}") for language in STANDARD_LANGUAGES]
 
     assert opened.headers["cache-control"].startswith("public")
     assert len(re.findall("<li>", re.search(r"<ol>.*?</ol>", opened.text, re.DOTALL)[0])) == 5
@@ -34,13 +34,15 @@ async def test_public_page_reveals_commitment_then_entries_then_secret_and_round
 
 
 async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
-    async with a_house() as house:
-        draw = await open_draw(house)
+    async with running_platform() as platform:
+        draw = await open_draw(platform)
         ada = await draw.enter()
         await draw.close()
         late = await draw.request("Late")
         await draw.finish()
-        entry_page, late_page = [await house.public.get(f"/r/{entry['link']}/draw") for entry in (ada, late)]
+        entry_page, late_page = [
+            await platform.public.get(f"/r/{entry['link']}/draw") for entry in (ada, late)
+        ]
     assert entry_page.headers["cache-control"] == "no-store"
     assert f'data-entry="{ada["registration"]["entry"]["id"]}"' in entry_page.text
     assert 'data-place="1"' in entry_page.text
@@ -49,12 +51,12 @@ async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
 
 
 async def test_page_warns_of_no_beacon_late_closing_or_a_test_beacon():
-    async with a_house(quick(beacon_public_key="a" * 192)) as house:
-        without_beacon = await open_draw(house, beacon=False)
-        announced = (await house.public.get(draw_page_path(await without_beacon.stored_event()))).text
+    async with running_platform(quick(beacon_public_key="a" * 192)) as platform:
+        without_beacon = await open_draw(platform, beacon=False)
+        announced = (await platform.public.get(draw_page_path(await without_beacon.stored_event()))).text
         without_beacon.advance_clock(without_beacon.closes_ms + 30_000)
-        late = (await house.public.get(draw_page_path(await without_beacon.finish()))).text
-        tested = (await house.public.get(draw_page_path(await (await open_draw(house)).finish()))).text
+        late = (await platform.public.get(draw_page_path(await without_beacon.finish()))).text
+        tested = (await platform.public.get(draw_page_path(await (await open_draw(platform)).finish()))).text
     assert "which is weaker" in announced
     assert "known the result in advance" in late
     assert "closed later than announced" in late
@@ -63,18 +65,18 @@ async def test_page_warns_of_no_beacon_late_closing_or_a_test_beacon():
 
 
 async def test_an_event_without_a_draw_has_no_such_pages():
-    async with a_house() as house:
-        event = await house.open_event(slug="plain")
-        link = (await house.register(event)).json()["link"]
+    async with running_platform() as platform:
+        event = await platform.open_event(slug="plain")
+        link = (await platform.register(event)).json()["link"]
         for path in ("/e/acme/plain/draw", f"/r/{link}/draw"):
-            assert (await house.public.get(path)).status_code == 404
+            assert (await platform.public.get(path)).status_code == 404
 
 
 async def test_page_does_not_claim_to_use_an_abandoned_beacon():
-    async with a_house(quick(beacon_public_key="a" * 192)) as house:
-        draw = await open_draw(house)
+    async with running_platform(quick(beacon_public_key="a" * 192)) as platform:
+        draw = await open_draw(platform)
         await draw.make_beacon_overdue()
-        assert (await house.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).is_success
-        page = (await house.public.get(draw_page_path(await draw.finish()))).text
+        assert (await platform.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).is_success
+        page = (await platform.public.get(draw_page_path(await draw.finish()))).text
     assert "gave up waiting" in page and "The secret number shuffles" in page
     assert not re.search("Both numbers|Only then|test source", page)

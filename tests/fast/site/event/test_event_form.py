@@ -8,51 +8,55 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import House, a_house, person
+from tests.support.platform import Platform, person, running_platform
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import blank_form, details, notes, order_button
+from tests.support.site.ticket_form import availability_notes, blank_form, details, order_button
 from veltrix.texts import texts
 
-RULES = {"key": "rules", "label": "I accept the house rules", "kind": "boolean", "required": True}
+RULES_CHECKBOX = {"key": "rules", "label": "I accept the house rules", "kind": "boolean", "required": True}
 PRICE = {"amount_minor": 2500, "currency": "EUR"}
 TICKET = {"key": "std", "title": "Standard", "price": PRICE}
 ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
 GERMAN = "?lang=de"
 
 
-async def filled_in(house: House, event: str, **overrides: str) -> dict[str, str]:
+async def filled_form(platform: Platform, event: str, **overrides: str) -> dict[str, str]:
     """Return the fields of the event's form, filled in by Ada."""
-    return await blank_form(house, event) | ADA | overrides
+    return await blank_form(platform, event) | ADA | overrides
 
 
-async def registered(house: House, event: str) -> int:
-    return len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"])
+async def registration_count(platform: Platform, event: str) -> int:
+    return len((await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"])
 
 
 @pytest.mark.parametrize("scope", ["registration", "seat"])
 async def test_required_checkbox_is_enforced_by_form_and_api(scope):
-    async with a_house() as house:
-        form = {"version": 1, "questions": [RULES | {"scope": scope}]}
-        event = await house.open_event(form=form)
+    async with running_platform() as platform:
+        form = {"version": 1, "questions": [RULES_CHECKBOX | {"scope": scope}]}
+        event = await platform.open_event(form=form)
         field = "q.rules" if scope == "registration" else "s0.q.rules"
-        form_data = await filled_in(house, event)
-        assert re.search(f'name="{field}"[^>]* required', await details(house, event))
-        page = await house.public.post(f"/e/{event}", data=form_data)
+        form_data = await filled_form(platform, event)
+        assert re.search(f'name="{field}"[^>]* required', await details(platform, event))
+        page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 422
         assert f'id="{field}-error">Tick this box' in page.text
         for answer, status in ((False, 422), (True, 201)):
             body = person("Eve")
             (body if scope == "registration" else body["seats"][0])["answers"] = {"rules": answer}
-            assert (await house.register(event, body)).status_code == status
-        ticked = await house.public.post(f"/e/{event}", data=form_data | {field: "true"})
+            assert (await platform.register(event, body)).status_code == status
+        ticked = await platform.public.post(f"/e/{event}", data=form_data | {field: "true"})
         assert ticked.status_code == 303
 
 
 async def test_a_box_that_is_not_required_may_stay_empty():
-    async with a_house() as house:
-        event = await house.open_event(form={"version": 1, "questions": [RULES | {"required": False}]})
-        assert (await house.register(event, person(answers={"rules": False}))).status_code == 201
-        assert (await house.public.post(f"/e/{event}", data=await filled_in(house, event))).status_code == 303
+    async with running_platform() as platform:
+        event = await platform.open_event(
+            form={"version": 1, "questions": [RULES_CHECKBOX | {"required": False}]}
+        )
+        assert (await platform.register(event, person(answers={"rules": False}))).status_code == 201
+        assert (
+            await platform.public.post(f"/e/{event}", data=await filled_form(platform, event))
+        ).status_code == 303
 
 
 @pytest.mark.parametrize(
@@ -70,97 +74,97 @@ async def test_a_box_that_is_not_required_may_stay_empty():
     ],
 )  # fmt: skip
 async def test_changed_event_terms_must_be_reviewed_before_ordering(change, message):
-    async with a_house() as house:
-        event = await house.open_event(categories=[TICKET])
-        form_data = await filled_in(house, event)
-        changed = await house.organizer.patch(f"/v1/events/{event}", json=change)
+    async with running_platform() as platform:
+        event = await platform.open_event(categories=[TICKET])
+        form_data = await filled_form(platform, event)
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json=change)
         assert changed.status_code == 200, changed.text
-        page = await house.public.post(f"/e/{event}", data=form_data)
+        page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409
         assert message in html.unescape(page.text).replace("\u00a0", " ")
         assert 'value="ada@example.org"' in page.text
-        assert await registered(house, event) == 0
-        again = await house.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
+        assert await registration_count(platform, event) == 0
+        again = await platform.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
         assert again.status_code == 303
 
 
 async def test_irrelevant_event_changes_do_not_interrupt_an_order():
-    async with a_house() as house:
-        event = await house.open_event()
-        form_data = await filled_in(house, event)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        form_data = await filled_form(platform, event)
         categories = [
             TICKET,
             {"key": "vip", "title": "VIP", "price": {"amount_minor": 1, "currency": "EUR"}},
         ]
         change = {"pools": [{"key": "main", "capacity": 9}], "categories": categories}
-        assert (await house.organizer.patch(f"/v1/events/{event}", json=change)).status_code == 200
-        assert (await house.public.post(f"/e/{event}{GERMAN}", data=form_data)).status_code == 303
+        assert (await platform.organizer.patch(f"/v1/events/{event}", json=change)).status_code == 200
+        assert (await platform.public.post(f"/e/{event}{GERMAN}", data=form_data)).status_code == 303
 
 
 async def test_resubmitted_form_returns_the_same_registration_after_a_price_rise():
-    async with a_house() as house:
-        event = await house.open_event()
-        form_data = await filled_in(house, event)
-        first = await house.public.post(f"/e/{event}", data=form_data)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        form_data = await filled_form(platform, event)
+        first = await platform.public.post(f"/e/{event}", data=form_data)
         categories = [{"key": "std", "price": {"amount_minor": 9900, "currency": "EUR"}}, {"key": "vip"}]
-        await house.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
-        again = await house.public.post(f"/e/{event}", data=form_data)
+        await platform.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
+        again = await platform.public.post(f"/e/{event}", data=form_data)
         assert again.headers["location"] == first.headers["location"]
-        assert await registered(house, event) == 1
+        assert await registration_count(platform, event) == 1
 
 
 async def test_registration_with_a_stale_event_etag_returns_412():
-    async with a_house() as house:
-        event = await house.open_event()
-        tag = (await house.public.get(f"/v1/events/{event}")).headers["etag"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        tag = (await platform.public.get(f"/v1/events/{event}")).headers["etag"]
         key = "k" * 32
-        first = await house.register(event, if_match=tag, idempotency_key=key)
+        first = await platform.register(event, if_match=tag, idempotency_key=key)
         assert first.status_code == 201
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
-        assert (await house.register(event, if_match=tag, idempotency_key=key)).status_code == 201
-        assert (await house.register(event, if_match=tag)).status_code == 412
-        assert (await house.register(event, if_match="*")).status_code == 201
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
+        assert (await platform.register(event, if_match=tag, idempotency_key=key)).status_code == 201
+        assert (await platform.register(event, if_match=tag)).status_code == 412
+        assert (await platform.register(event, if_match="*")).status_code == 201
 
 
 @pytest.mark.parametrize(
     ("allowed", "capacity", "offered"), [(25, 90, 25), (50, 90, 50), (25, 7, 7), (1, 90, 1)]
 )
 async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(allowed, capacity, offered):
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": capacity}], seats_per_registration=allowed, waitlist=None
         )
-        assert Outline(await details(house, event, "seats=50")).hidden["seats"] == str(offered)
-        page = (await house.public.get(f"/e/{event}")).text
+        assert Outline(await details(platform, event, "seats=50")).hidden["seats"] == str(offered)
+        page = (await platform.public.get(f"/e/{event}")).text
         (field,) = re.findall(r'<input [^>]*(?:name="n\.std"|id="ticket\.std")[^>]*>', page)
         assert (f'max="{offered}"' if offered > 1 else 'type="radio"') in field
 
 
 async def test_attendee_fields_appear_only_if_the_event_asks_for_them():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        assert Outline(await details(house, event, "n.std=2")).fields == ["name", "email"]
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
+        assert Outline(await details(platform, event, "n.std=2")).fields == ["name", "email"]
         form = {"version": 1, "questions": [{"key": "size", "label": "Size?", "scope": "seat"}]}
-        optional = await details(house, await house.open_event(form=form), "n.std=2")
+        optional = await details(platform, await platform.open_event(form=form), "n.std=2")
         assert Outline(optional).fields == ["name", "email", "s0.q.size", "s1.q.size"]
-        event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
-        assert 'name="s1.attendee"' in await details(house, event, "n.std=2")
-        form_data = await filled_in(house, event, **{"n.std": "2"})
-        unnamed = await house.public.post(f"/e/{event}", data=form_data)
+        event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
+        assert 'name="s1.attendee"' in await details(platform, event, "n.std=2")
+        form_data = await filled_form(platform, event, **{"n.std": "2"})
+        unnamed = await platform.public.post(f"/e/{event}", data=form_data)
         assert "please add the details for the other tickets" in unnamed.text
         form_data |= Outline(unnamed.text).hidden
         assert (
             's1.attendee-error">Enter the attendee'
-            in (await house.public.post(f"/e/{event}", data=form_data)).text
+            in (await platform.public.post(f"/e/{event}", data=form_data)).text
         )
         for overrides in ({"s1.later": "true"}, {"s1.attendee": "Byron", "key": "k" * 32}):
-            assert (await house.public.post(f"/e/{event}", data=form_data | overrides)).status_code == 303
+            assert (await platform.public.post(f"/e/{event}", data=form_data | overrides)).status_code == 303
 
 
 async def test_changing_ticket_counts_keeps_the_answers_of_other_tickets():
     questions = [{"key": "size", "label": "Size?", "scope": "seat"}]
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             form={"version": 1, "questions": questions}, pools=[{"key": "main", "capacity": 9}]
         )
         typed = {"s0.category": "std", "s0.q.size": "S", "s1.category": "vip", "s1.q.size": "M"}
@@ -173,21 +177,21 @@ async def test_changing_ticket_counts_keeps_the_answers_of_other_tickets():
             (("3", "1"), ["std S", "vip M", "std L", "std "]),
         ):
             form_data = typed | {"redraw": "total", "n.std": counts[0], "n.vip": counts[1]}
-            page = (await house.public.post(f"/e/{event}", data=form_data)).text
+            page = (await platform.public.post(f"/e/{event}", data=form_data)).text
             categories = re.findall(r'name="s\d\.category" value="(\w*)"', page)
             sizes = re.findall(r'name="s\d\.q\.size"[^>]* value="(\w*)"', page)
             assert [" ".join(pair) for pair in zip(categories, sizes, strict=True)] == expected
-        nothing = await filled_in(house, event, **{"n.std": "0", "n.vip": "0"})
-        assert "Please choose a ticket." in (await house.public.post(f"/e/{event}", data=nothing)).text
-        assert await registered(house, event) == 0
+        nothing = await filled_form(platform, event, **{"n.std": "0", "n.vip": "0"})
+        assert "Please choose a ticket." in (await platform.public.post(f"/e/{event}", data=nothing)).text
+        assert await registration_count(platform, event) == 0
 
 
 async def test_copy_button_copies_answers_to_another_ticket():
     questions = [{"key": "size", "label": "Size?", "scope": "seat", "required": True}]
-    async with a_house() as house:
-        event = await house.open_event(form={"version": 1, "questions": questions})
+    async with running_platform() as platform:
+        event = await platform.open_event(form={"version": 1, "questions": questions})
         typed = {"n.std": "2", "s0.category": "std", "s1.category": "std", "s0.q.size": "Large"}
-        page = await house.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
+        page = await platform.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
         assert re.search(r'name="s1\.q\.size"[^>]* value="Large"', page.text)
 
 
@@ -199,26 +203,26 @@ async def test_copy_button_copies_only_free_addons():
         {"key": "tour", "addon_to": []},
         {"key": "rust", "addon_to": [], "price": priced},
     ]
-    async with a_house() as house:
-        event = await house.open_event(payment={"at_door": True}, categories=categories)
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True}, categories=categories)
         typed = {"n.std": "2", "s0.category": "std", "s1.category": "std", "s1.a.rust": "rust"}
         typed |= {"s0.a.dinner": "dinner", "s0.a.tour": "tour"}
-        page = await house.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
+        page = await platform.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
         chosen = [name for name in Outline(page.text).values if ".a." in name]
         assert chosen == ["s0.a.dinner", "s0.a.tour", "s1.a.tour", "s1.a.rust"]
 
 
 async def test_changing_ticket_count_or_language_keeps_the_input_without_ordering():
-    async with a_house() as house:
-        event = await house.open_event(form={"version": 1, "questions": [{"key": "q", "label": "Q?"}]})
-        form_data = await filled_in(
-            house, event, **{"n.vip": "3", "q.q": "naïve 🎉", "s0.attendee": "بايرون"}
+    async with running_platform() as platform:
+        event = await platform.open_event(form={"version": 1, "questions": [{"key": "q", "label": "Q?"}]})
+        form_data = await filled_form(
+            platform, event, **{"n.vip": "3", "q.q": "naïve 🎉", "s0.attendee": "بايرون"}
         )
         for path, button, heading in (
             (f"/e/{event}?lang=en", "total", "Ticket 3 of 3 · VIP"),
             (f"/e/{event}{GERMAN}", "de", "Ticket 3 von 3 · VIP"),
         ):
-            page = await house.public.post(path, data=form_data | {"redraw": button})
+            page = await platform.public.post(path, data=form_data | {"redraw": button})
             assert page.status_code == 200
             assert re.findall(r'name="s\d.category" value="(\w+)"', page.text) == ["vip"] * 3
             assert 'value="naïve 🎉"' in page.text
@@ -226,7 +230,7 @@ async def test_changing_ticket_count_or_language_keeps_the_input_without_orderin
             assert Outline(page.text).hidden["key"] == form_data["key"]
             assert 'role="alert"' not in page.text
             assert heading in page.text
-        assert await registered(house, event) == 0
+        assert await registration_count(platform, event) == 0
 
 
 async def test_tickets_added_at_submit_show_their_questions_first():
@@ -234,50 +238,50 @@ async def test_tickets_added_at_submit_show_their_questions_first():
 
     Tickets without questions are just ordered.
     """
-    async with a_house() as house:
+    async with running_platform() as platform:
         diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
-        event = await house.open_event(form={"version": 1, "questions": [diet]})
+        event = await platform.open_event(form={"version": 1, "questions": [diet]})
         two = {"n.std": "1", "n.vip": "1", "s0.q.diet": "vegan"}
-        page = await house.public.post(f"/e/{event}", data=await filled_in(house, event, **two))
+        page = await platform.public.post(f"/e/{event}", data=await filled_form(platform, event, **two))
         assert page.status_code == 200
         assert "please add the details for the other tickets" in page.text
         assert page.text.count('class="card stack seat"') == 2
-        simple = await house.open_event(categories=[{"key": "std"}])
-        response = await house.public.post(
-            f"/e/{simple}", data=await filled_in(house, simple, **{"n.std": "2"})
+        simple = await platform.open_event(categories=[{"key": "std"}])
+        response = await platform.public.post(
+            f"/e/{simple}", data=await filled_form(platform, simple, **{"n.std": "2"})
         )
-        (row,) = (await house.organizer.get(f"/v1/events/{simple}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{simple}/registrations")).json()["items"]
         assert (response.status_code, len(row["seats"])) == (303, 2)
 
 
 async def test_resubmitting_a_changed_form_warns_before_a_second_order():
-    async with a_house() as house:
-        event = await house.open_event()
-        form_data = await filled_in(house, event)
-        assert (await house.public.post(f"/e/{event}", data=form_data)).status_code == 303
-        page = await house.public.post(f"/e/{event}", data=form_data | {"name": "Eve"})
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        form_data = await filled_form(platform, event)
+        assert (await platform.public.post(f"/e/{event}", data=form_data)).status_code == 303
+        page = await platform.public.post(f"/e/{event}", data=form_data | {"name": "Eve"})
         assert page.status_code == 409
         assert "You have already ordered with this form" in page.text
-        assert await registered(house, event) == 1
+        assert await registration_count(platform, event) == 1
         again = form_data | {"name": "Eve"} | Outline(page.text).hidden
         for _ in range(2):
-            assert (await house.public.post(f"/e/{event}", data=again)).status_code == 303
-        assert await registered(house, event) == 2
+            assert (await platform.public.post(f"/e/{event}", data=again)).status_code == 303
+        assert await registration_count(platform, event) == 2
 
 
 async def test_refused_form_can_be_corrected_and_resubmitted_with_the_same_key():
-    async with a_house() as house:
-        event = await house.open_event(one_per_email=True)
-        await house.register(event, person("Ada"))
-        form_data = await filled_in(house, event)
-        assert (await house.public.post(f"/e/{event}", data=form_data)).status_code == 409
+    async with running_platform() as platform:
+        event = await platform.open_event(one_per_email=True)
+        await platform.register(event, person("Ada"))
+        form_data = await filled_form(platform, event)
+        assert (await platform.public.post(f"/e/{event}", data=form_data)).status_code == 409
         corrected = form_data | {"email": "eve@example.org"}
-        responses = [await house.public.post(f"/e/{event}", data=corrected) for _ in range(2)]
+        responses = [await platform.public.post(f"/e/{event}", data=corrected) for _ in range(2)]
         assert [answer.status_code for answer in responses] == [303, 303]
-        assert await registered(house, event) == 2
+        assert await registration_count(platform, event) == 2
 
 
-ONE: dict[str, Any] = {"pools": [{"key": "main", "capacity": 1}]}
+ONE_SEAT: dict[str, Any] = {"pools": [{"key": "main", "capacity": 1}]}
 
 
 @pytest.mark.parametrize(
@@ -289,65 +293,65 @@ ONE: dict[str, Any] = {"pools": [{"key": "main", "capacity": 1}]}
     ],
 )
 async def test_sold_out_page_offers_a_form_only_if_the_waitlist_has_room(changes, message, button):
-    async with a_house() as house:
-        event = await house.open_event(**ONE, **changes)
+    async with running_platform() as platform:
+        event = await platform.open_event(**ONE_SEAT, **changes)
         for name in ("Eve", "Bob"):
-            await house.register(event, person(name))
-        page = (await house.public.get(f"/e/{event}")).text
+            await platform.register(event, person(name))
+        page = (await platform.public.get(f"/e/{event}")).text
         assert message in page
-        assert order_button(await details(house, event)) == (button or "")
+        assert order_button(await details(platform, event)) == (button or "")
 
 
 async def test_embedded_seat_count_uses_localized_number_format():
     """The event's own page shows the count only when few seats are left."""
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 3206}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3206}])
         for language, expected in (("en", "3,206 left"), ("de", "noch 3.206 frei")) * 2:
-            assert expected in (await house.public.get(f"/embed/{event}/seats?lang={language}")).text
-        assert notes((await house.public.get(f"/e/{event}")).text) == ["", ""]
+            assert expected in (await platform.public.get(f"/embed/{event}/seats?lang={language}")).text
+        assert availability_notes((await platform.public.get(f"/e/{event}")).text) == ["", ""]
 
 
 async def test_only_the_full_ticket_type_shows_the_waitlist():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             pools=[{"key": "hall", "capacity": 9}, {"key": "w1", "capacity": 1}],
             categories=[{"key": "std", "pools": ["hall"]}, {"key": "vip", "title": "VIP", "pools": ["w1"]}],
             waitlist={"size": 5, "mode": "skip"},
         )
-        await house.register(event, person("Eve", category="vip"))
-        page = (await house.public.get(f"/e/{event}")).text
+        await platform.register(event, person("Eve", category="vip"))
+        page = (await platform.public.get(f"/e/{event}")).text
         assert "9 left" in page
-        assert notes(page) == ["9 left", "Waitlist"]
-        assert order_button(await details(house, event, "n.std=1")) == "Register for free"
-        assert order_button(await details(house, event, "n.std=1&n.vip=1")) == "Join the waitlist"
+        assert availability_notes(page) == ["9 left", "Waitlist"]
+        assert order_button(await details(platform, event, "n.std=1")) == "Register for free"
+        assert order_button(await details(platform, event, "n.std=1&n.vip=1")) == "Join the waitlist"
 
 
 async def test_future_ticket_type_shows_its_sale_date_and_an_expired_one_is_hidden():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             categories=[
                 {"key": "early", "closes_at": "2020-03-01T09:00:00Z"},
                 {"key": "std"},
                 {"key": "late", "opens_at": "2030-03-01T09:00:00Z"},
             ]
         )
-        page = (await house.public.get(f"/e/{event}")).text.replace("\u00a0", " ")
-        assert notes(page) == ["3 left", "On sale from Friday 1 March 2030, 10:00"]
+        page = (await platform.public.get(f"/e/{event}")).text.replace("\u00a0", " ")
+        assert availability_notes(page) == ["3 left", "On sale from Friday 1 March 2030, 10:00"]
         assert Outline(page).values == {"n.std": "1", "lang": "en"}
 
 
 async def test_access_code_in_the_url_prefills_the_form():
-    async with a_house() as house:
-        event = await house.open_event(access_codes=[{"code": "FRIENDS"}])
-        page = await house.public.get(f"/e/{event}?code=FRIENDS&utm_source=mail")
+    async with running_platform() as platform:
+        event = await platform.open_event(access_codes=[{"code": "FRIENDS"}])
+        page = await platform.public.get(f"/e/{event}?code=FRIENDS&utm_source=mail")
         assert re.search(r'name="code"[^>]* value="FRIENDS"', page.text)
 
 
 async def test_success_toast_is_hidden_if_the_query_does_not_match_the_state():
-    async with a_house() as house:
-        created = (await house.register(await house.open_event(), person("Ada", 2))).json()
+    async with running_platform() as platform:
+        created = (await platform.register(await platform.open_event(), person("Ada", 2))).json()
         for query in ("done=cancel", "done=cancel&seat=1", "done=cancel&seat=99", "done=x"):
-            page = await house.public.get(f"/r/{created['link']}?{query}")
+            page = await platform.public.get(f"/r/{created['link']}?{query}")
             assert 'class="toast"' not in page.text, query
 
 
@@ -364,8 +368,8 @@ def contrast(first: str, second: str) -> float:
 
 
 async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
-    async with a_house() as house:
-        style = (await house.public.get("/assets/kit.css")).text
+    async with running_platform() as platform:
+        style = (await platform.public.get("/assets/kit.css")).text
     faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)
     see_through = [selector.strip() for selector in faded if not re.search(r'"img"|\.plot', selector)]
     assert see_through == ["to", '.stepper button[aria-disabled="true"]']
@@ -379,15 +383,15 @@ async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
 
 
 async def test_shared_rendering_gives_each_visitor_a_fresh_key_and_current_counts():
-    async with a_house() as house:
+    async with running_platform() as platform:
         opens = {"windows": [{"opens_at": "2030-03-01T09:00:00Z"}]}
-        event, later = await house.open_event(), await house.open_event(**opens)
+        event, later = await platform.open_event(), await platform.open_event(**opens)
         pages = []
         for name in ("Eve", "Bob"):
-            pages.append((await house.public.get(f"/e/{event}")).text)
-            await house.register(event, person(name))
-        assert [notes(page)[0] for page in pages] == ["3 left", "2 left"]
-        texts = [await details(house, later) for _ in range(2)]
+            pages.append((await platform.public.get(f"/e/{event}")).text)
+            await platform.register(event, person(name))
+        assert [availability_notes(page)[0] for page in pages] == ["3 left", "2 left"]
+        texts = [await details(platform, later) for _ in range(2)]
         assert len({Outline(page).hidden["key"] for page in texts}) == 2
         first, second = (int(re.findall(r'data-opens="(\d+)"', text)[0]) for text in texts)
         assert first >= second > 0
@@ -396,30 +400,30 @@ async def test_shared_rendering_gives_each_visitor_a_fresh_key_and_current_count
 
 @pytest.mark.parametrize("wanted", [1, 2])
 async def test_selling_out_during_checkout_asks_before_joining_the_waitlist(wanted):
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": wanted}])
-        form_data = await filled_in(house, event) | {"n.std": str(wanted)}
-        assert (await house.register(event, person("Eve"))).status_code == 201
-        page = await house.public.post(f"/e/{event}", data=form_data)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": wanted}])
+        form_data = await filled_form(platform, event) | {"n.std": str(wanted)}
+        assert (await platform.register(event, person("Eve"))).status_code == 201
+        page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409
         assert "These tickets have just sold out." in page.text
         assert ">Join the waitlist</button>" in page.text
-        assert await registered(house, event) == 1
-        again = await house.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
+        assert await registration_count(platform, event) == 1
+        again = await platform.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
         assert again.status_code == 303
-        order_page = (await house.public.get(again.headers["location"])).text
+        order_page = (await platform.public.get(again.headers["location"])).text
         assert "on the waitlist" in order_page and "All tickets are taken" not in order_page
 
 
 async def test_checkout_asks_buyers_to_pay_but_not_those_joining_the_waitlist():
-    async with a_house() as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(
             pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5}, payment={"online": {}},
             returning=True, refund_steps=[{"hours": 0, "percent": 50}],
         )  # fmt: skip
         text = texts("en", "pages")
-        page = await details(house, event)
+        page = await details(platform, event)
         assert text["pay_online_only"] in page
         assert (
             page.index("50% refund")
@@ -428,7 +432,7 @@ async def test_checkout_asks_buyers_to_pay_but_not_those_joining_the_waitlist():
             < page.index('id="order"')
         )
         assert order_button(page) == text["buy"]
-        assert (await house.register(event, person("Ada"))).is_success
-        page = await details(house, event)
+        assert (await platform.register(event, person("Ada"))).is_success
+        page = await details(platform, event)
         assert text["pay_waits"] in page
         assert text["pay_online_only"] not in page

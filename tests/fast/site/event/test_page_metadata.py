@@ -10,13 +10,13 @@ from html import unescape
 import pytest
 from PIL import Image
 
-from tests.support.console.browsing import a_console
-from tests.support.house import EVENT, a_house
-from tests.support.series.series import a_series
+from tests.support.console.browsing import running_console
+from tests.support.platform import EVENT, running_platform
+from tests.support.series.series import create_weekly_series
 from veltrix.domain import limits
 
 
-def data_of(page: str) -> dict:
+def json_ld(page: str) -> dict:
     (script,) = re.findall(r'<script type="application/ld\+json">(.*?)</script>', page)
     return json.loads(script)
 
@@ -34,12 +34,12 @@ def photo(width: int, height: int) -> bytes:
 
 
 async def test_json_ld_has_localized_title_place_time_offers_and_status():
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             venue="Town Hall, Main Street 1, Bern", description="**Come** </script> & see"
         )
-        page = (await house.public.get(f"/e/{event}?lang=de")).text
-        data = data_of(page)
+        page = (await platform.public.get(f"/e/{event}?lang=de")).text
+        data = json_ld(page)
         assert (data["@type"], data["name"]) == ("Event", "Feier")
         assert (data["startDate"], data["endDate"]) == (
             "2031-05-01T10:00:00+02:00",
@@ -54,35 +54,35 @@ async def test_json_ld_has_localized_title_place_time_offers_and_status():
         ]
         assert re.findall('rel="canonical" href="([^"]+)"', page) == [f"{data['url']}?lang=de"]
         assert data["url"].rpartition("-")[0].endswith("/e/acme/party")
-        await house.organizer.post(f"/v1/events/{event}/cancel")
-        data = data_of((await house.public.get(f"/e/{event}")).text)
+        await platform.organizer.post(f"/v1/events/{event}/cancel")
+        data = json_ld((await platform.public.get(f"/e/{event}")).text)
         assert data["eventStatus"] == "https://schema.org/EventCancelled"
         assert "offers" not in data
 
 
 async def test_preview_image_changes_with_the_title_and_is_hidden_for_drafts():
-    async with a_house() as house:
-        event = await house.open_event()
-        preview = open_graph((await house.public.get(f"/e/{event}")).text)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        preview = open_graph((await platform.public.get(f"/e/{event}")).text)
         assert (preview["og:title"], preview["og:image:width"], preview["og:image:height"]) == (
             "Party",
             "1200",
             "630",
         )
         path = preview["og:image"].partition("/e/")[2]
-        first = await house.public.get(f"/e/{path}")
+        first = await platform.public.get(f"/e/{path}")
         assert first.headers["content-type"] == "image/png"
         assert Image.open(io.BytesIO(first.content)).size == (1200, 630)
-        assert (await house.public.get(f"/e/{path}")).content == first.content
-        await house.organizer.patch(f"/v1/events/{event}", json={"title": "Feast"})
-        assert (await house.public.get(f"/e/{path}")).content != first.content
-        draft = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "later"})).json()["id"]
-        assert (await house.public.get(f"/e/{draft}/preview.png")).status_code == 404
+        assert (await platform.public.get(f"/e/{path}")).content == first.content
+        await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Feast"})
+        assert (await platform.public.get(f"/e/{path}")).content != first.content
+        draft = (await platform.organizer.post("/v1/events", json=EVENT | {"slug": "later"})).json()["id"]
+        assert (await platform.public.get(f"/e/{draft}/preview.png")).status_code == 404
 
 
 async def test_uploaded_picture_replaces_the_generated_one_until_removed():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(), await browser()
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(), await browser()
         path = f"/console/events/{event}"
         await member.open(f"{path}/picture")
         files = {"file": ("me.png", photo(2400, 1500), "image/png")}
@@ -90,11 +90,11 @@ async def test_uploaded_picture_replaces_the_generated_one_until_removed():
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
         )
         assert response.status_code == 303
-        page = (await house.public.get(f"/e/{event}")).text
+        page = (await platform.public.get(f"/e/{event}")).text
         (picture_url,) = re.findall(
             r'class="cover"\s+src="([^"]+)"\s+alt=""\s+width="1200"\s+height="750"', page
         )
-        picture = await house.public.get(picture_url)
+        picture = await platform.public.get(picture_url)
         assert Image.open(io.BytesIO(picture.content)).format == "JPEG"
         assert len(picture.content) <= limits.PICTURE_MAX_BYTES
         assert open_graph(page)["og:image"].endswith(picture_url)
@@ -106,11 +106,11 @@ async def test_uploaded_picture_replaces_the_generated_one_until_removed():
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
         )
         assert 'id="file-error"' in refused.text
-        assert picture_url in (await house.public.get(f"/e/{event}")).text
+        assert picture_url in (await platform.public.get(f"/e/{event}")).text
         files = {"file": ("", b"", "application/octet-stream")}
         data = {"csrf": member.hidden()["csrf"], "remove": "1"}
         assert (await member.client.post(f"{path}/picture", data=data, files=files)).status_code == 303
-        stored = (await house.organizer.get(f"/v1/events/{event}/branding")).json()
+        stored = (await platform.organizer.get(f"/v1/events/{event}/branding")).json()
         assert (stored["picture"], stored["picture_url"]) == ("", None)
 
 
@@ -129,9 +129,9 @@ async def test_uploaded_picture_replaces_the_generated_one_until_removed():
 )
 async def test_attendance_mode_is_derived_from_the_venue_without_false_matches(venue, mode):
     """A hybrid event has both locations, and a link to the map."""
-    async with a_house() as house:
-        page = (await house.public.get(f"/e/{await house.open_event(venue=venue)}")).text
-        data = data_of(page)
+    async with running_platform() as platform:
+        page = (await platform.public.get(f"/e/{await platform.open_event(venue=venue)}")).text
+        data = json_ld(page)
         assert data["eventAttendanceMode"] == f"https://schema.org/{mode}EventAttendanceMode"
         locations = data["location"] if mode == "Mixed" else [data["location"]]
         types = {"Offline": ["Place"], "Online": ["VirtualLocation"], "Mixed": ["Place", "VirtualLocation"]}
@@ -140,12 +140,12 @@ async def test_attendance_mode_is_derived_from_the_venue_without_false_matches(v
 
 
 async def test_the_page_of_a_series_has_a_preview_and_its_next_occurrences():
-    async with a_house() as house:
-        path = f"/e/acme/{await a_series(house)}"
-        page = (await house.public.get(path)).text
-        preview, data = open_graph(page), data_of(page)
+    async with running_platform() as platform:
+        path = f"/e/acme/{await create_weekly_series(platform)}"
+        page = (await platform.public.get(path)).text
+        preview, data = open_graph(page), json_ld(page)
         assert (preview["og:title"], data["@type"]) == ("Party", "EventSeries")
         assert preview["og:url"].endswith("/series/acme/party")
         assert "Tuesday" in preview["og:description"]
-        assert (await house.public.get("/e/" + preview["og:image"].partition("/e/")[2])).status_code == 200
+        assert (await platform.public.get("/e/" + preview["og:image"].partition("/e/")[2])).status_code == 200
         assert [event["startDate"][:10] for event in data["subEvent"][:2]] == ["2031-03-18", "2031-03-25"]

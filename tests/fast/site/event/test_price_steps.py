@@ -6,10 +6,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.house import a_house, person
-from tests.support.series.date_changes import a_course, registration
+from tests.support.platform import person, running_platform
+from tests.support.series.date_changes import create_rebookable_series, registration
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import blank_form, details, registrations, shown
+from tests.support.site.ticket_form import blank_form, details, fetch_html, registrations
 from veltrix.domain.decider import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -25,145 +25,151 @@ STEPS = {
 CHOSEN = STEPS | {"pools": STEPS["pools"][:1], "categories": [REGULAR | {"minimum_minor": 500}]}
 
 
-async def send(house, path, page, **fields):
+async def send(platform, path, page, **fields):
     """Return the response to Ada's form on this page."""
-    return await house.public.post(path, data=Outline(page).hidden | ADA | fields)
+    return await platform.public.post(path, data=Outline(page).hidden | ADA | fields)
 
 
-async def prices(house, event):
+async def prices(platform, event):
     """Return the prices of the seats of the event's latest registration."""
-    return [seat["price"]["amount_minor"] for seat in (await registrations(house, event))[-1]["seats"]]
+    return [seat["price"]["amount_minor"] for seat in (await registrations(platform, event))[-1]["seats"]]
 
 
-async def order_form(house, series, events, **tickets):
+async def order_form(platform, series, events, **tickets):
     """Return the path and the second page of booking these dates."""
     path = f"/e/acme/{series}/dates"
     query = {f"d.{event}": 1 for event in events} | {f"n.{key}": count for key, count in tickets.items()}
-    return path, (await house.public.get(path, params=query)).text
+    return path, (await platform.public.get(path, params=query)).text
 
 
 @both_rules
 @pytest.mark.parametrize("waitlist", [{}, {"waitlist": {"size": 5}}])
 async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
     """The total is shown first, and submitting the form twice registers once."""
-    async with a_house(rules_version=rules) as house:
-        event = await house.open_event(**STEPS | waitlist)
+    async with running_platform(rules_version=rules) as platform:
+        event = await platform.open_event(**STEPS | waitlist)
         path = f"/e/{event}"
-        assert "€55.00" in await shown(house, f"{path}?seats=3")
-        review = await house.public.post(path, data=await blank_form(house, event) | ADA | {"n.early": "3"})
-        assert (review.status_code, await registrations(house, event)) == (409, [])
+        assert "€55.00" in await fetch_html(platform, f"{path}?seats=3")
+        review = await platform.public.post(
+            path, data=await blank_form(platform, event) | ADA | {"n.early": "3"}
+        )
+        assert (review.status_code, await registrations(platform, event)) == (409, [])
         assert "€55.00" in review.text
         for _ in range(2):
-            assert (await send(house, path, review.text, **{"n.early": "3"})).status_code == 303
-        assert len(await registrations(house, event)) == 1
-        assert await prices(house, event) == [1500, 2000, 2000]
+            assert (await send(platform, path, review.text, **{"n.early": "3"})).status_code == 303
+        assert len(await registrations(platform, event)) == 1
+        assert await prices(platform, event) == [1500, 2000, 2000]
 
 
 @both_rules
 async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
-    async with a_house(rules_version=rules) as house:
-        event = await house.open_event(**STEPS, waitlist={"size": 5})
-        page = await details(house, event, "n.early=2")
-        await house.register(event, person("Eve", category="early"))
-        review = await send(house, f"/e/{event}", page, **{"n.early": "2"})
+    async with running_platform(rules_version=rules) as platform:
+        event = await platform.open_event(**STEPS, waitlist={"size": 5})
+        page = await details(platform, event, "n.early=2")
+        await platform.register(event, person("Eve", category="early"))
+        review = await send(platform, f"/e/{event}", page, **{"n.early": "2"})
         assert review.status_code == 409
         assert all(text in review.text for text in ("€40.00", "The total has changed", ADA["email"]))
-        assert (await send(house, f"/e/{event}", review.text, **{"n.std": "2"})).status_code == 303
-        assert await prices(house, event) == [2000, 2000]
+        assert (await send(platform, f"/e/{event}", review.text, **{"n.std": "2"})).status_code == 303
+        assert await prices(platform, event) == [2000, 2000]
 
 
 async def test_a_buyer_is_asked_again_if_the_code_runs_low():
-    async with a_house() as house:
+    async with running_platform() as platform:
         code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
-        event = await house.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
-        page = await details(house, event, "n.std=2&code=half")
-        await house.register(event, person("Eve") | {"access_code": "half"})
-        by_script = await house.public.post(
+        event = await platform.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
+        page = await details(platform, event, "n.std=2&code=half")
+        await platform.register(event, person("Eve") | {"access_code": "half"})
+        by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=2000",
             json=person("Bob", 2) | {"access_code": "half"},
             headers={"Idempotency-Key": "0123456789abcdef" * 2},
         )
         assert by_script.json()["refusal"] == "price_refused"
         fields = {"n.std": "2", "code": "half"}
-        review = await send(house, f"/e/{event}", page, **fields)
+        review = await send(platform, f"/e/{event}", page, **fields)
         assert (review.status_code, "€30.00" in review.text) == (409, True)
-        assert (await send(house, f"/e/{event}", review.text, **fields)).status_code == 303
-        assert await prices(house, event) == [1000, 2000]
+        assert (await send(platform, f"/e/{event}", review.text, **fields)).status_code == 303
+        assert await prices(platform, event) == [1000, 2000]
 
 
 async def test_price_steps_are_applied_per_date_in_a_booking():
-    async with a_house() as house:
-        series, events = await a_course(house, **STEPS)
-        await house.register(events[0], person("Eve", category="early"))
-        path, page = await order_form(house, series, events[:3], std=2)
+    async with running_platform() as platform:
+        series, events = await create_rebookable_series(platform, **STEPS)
+        await platform.register(events[0], person("Eve", category="early"))
+        path, page = await order_form(platform, series, events[:3], std=2)
         assert "€110.00<" in page
-        await house.register(events[1], person("Eve", category="early"))
-        review = await send(house, path, page)
+        await platform.register(events[1], person("Eve", category="early"))
+        review = await send(platform, path, page)
         assert (review.status_code, "€115.00<" in review.text) == (409, True)
-        assert (await send(house, path, review.text)).status_code == 303
-        assert [await prices(house, event) for event in events[:3]] == [[2000] * 2, [2000] * 2, [1500, 2000]]
+        assert (await send(platform, path, review.text)).status_code == 303
+        assert [await prices(platform, event) for event in events[:3]] == [
+            [2000] * 2,
+            [2000] * 2,
+            [1500, 2000],
+        ]
 
 
 async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed():
-    async with a_house() as house:
-        series, events = await a_course(house, **CHOSEN)
-        path, page = await order_form(house, series, events[:3], std=1)
+    async with running_platform() as platform:
+        series, events = await create_rebookable_series(platform, **CHOSEN)
+        path, page = await order_form(platform, series, events[:3], std=1)
         assert 'name="s0.price.std"' in page
-        review = await send(house, path, page, **{"s0.price.std": "30"})
+        review = await send(platform, path, page, **{"s0.price.std": "30"})
         assert (review.status_code, "€90.00<" in review.text) == (409, True)
-        assert (await send(house, path, page, **{"s0.price.std": "7"})).status_code == 303
-        assert [await prices(house, event) for event in events[:3]] == [[700]] * 3
+        assert (await send(platform, path, page, **{"s0.price.std": "7"})).status_code == 303
+        assert [await prices(platform, event) for event in events[:3]] == [[700]] * 3
 
 
 @both_rules
 async def test_rebooking_keeps_the_chosen_price(rules):
-    async with a_house(rules_version=rules) as house:
-        _, events = await a_course(house, **CHOSEN)
+    async with running_platform(rules_version=rules) as platform:
+        _, events = await create_rebookable_series(platform, **CHOSEN)
         body = person() | {"seats": [{"category": "std", "price_minor": 700}]}
-        link = (await house.register(events[0], body)).json()["link"]
-        moved = await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
-        assert (await registration(house, moved.json()["link"]))["payment"]["total_minor"] == 700
+        link = (await platform.register(events[0], body)).json()["link"]
+        moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
+        assert (await registration(platform, moved.json()["link"]))["payment"]["total_minor"] == 700
 
 
 async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
     """Rebooking never changes the price, so dates without an early ticket are refused."""
-    async with a_house(rules_version=12) as house:
-        _, events = await a_course(house, **STEPS)
-        link = (await house.register(events[0], person(category="early"))).json()["link"]
-        await house.register(events[1], person("Eve", category="early"))
+    async with running_platform(rules_version=12) as platform:
+        _, events = await create_rebookable_series(platform, **STEPS)
+        link = (await platform.register(events[0], person(category="early"))).json()["link"]
+        await platform.register(events[1], person("Eve", category="early"))
         path = f"/v1/registrations/{link}/other-dates"
-        assert (await house.public.post(path, json={"event": events[1]})).status_code == 409
-        assert (await house.public.post(path, json={"event": events[2]})).is_success
-        assert await prices(house, events[2]) == [1500]
+        assert (await platform.public.post(path, json={"event": events[1]})).status_code == 409
+        assert (await platform.public.post(path, json={"event": events[2]})).is_success
+        assert await prices(platform, events[2]) == [1500]
 
 
 @pytest.mark.parametrize(
     ("seat", "percent", "price_minor"), [({"price_minor": 600}, 50, 300), ({}, 100, 0), (None, 50, 1000)]
 )
 async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor):
-    async with a_house() as house:
-        await house.adopted()
+    async with running_platform() as platform:
+        await platform.adopted()
         codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
-        _, events = await a_course(
-            house, **CHOSEN | codes | ({"categories": [REGULAR]} if seat is None else {})
+        _, events = await create_rebookable_series(
+            platform, **CHOSEN | codes | ({"categories": [REGULAR]} if seat is None else {})
         )
         body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (seat or {})]}
-        link = (await house.register(events[0], body)).json()["link"]
+        link = (await platform.register(events[0], body)).json()["link"]
         for event in events[1:3]:
-            moved = await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
+            moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
             assert moved.is_success, moved.text
             link = moved.json()["link"]
-            assert await prices(house, event) == [price_minor]
+            assert await prices(platform, event) == [price_minor]
 
 
 async def test_walk_in_group_is_charged_across_price_steps():
-    async with a_house() as house:
-        event = await house.open_event(**STEPS)
+    async with running_platform() as platform:
+        event = await platform.open_event(**STEPS)
         path = f"/v1/events/{event}/walk-ins"
         sale = {"category": "early", "count": 3, "scan_id": "1", "paid": True}
-        door = house.client(await house.new_key("door"))
+        door = platform.client(await platform.new_key("door"))
         for wrong in (["early", "std"], ["early", "std", "hat"]):
             assert (await door.post(path, json=sale | {"steps": wrong})).status_code == 422
         assert (await door.post(path, json=sale | {"steps": ["early", "std", "std"]})).is_success
-        assert await prices(house, event) == [1500, 2000, 2000]
-        assert (await registrations(house, event))[0]["payment"]["paid_minor"] == 5500
+        assert await prices(platform, event) == [1500, 2000, 2000]
+        assert (await registrations(platform, event))[0]["payment"]["paid_minor"] == 5500

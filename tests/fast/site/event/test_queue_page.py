@@ -6,13 +6,13 @@ import asyncio
 import json
 import re
 
-from tests.support.house import a_house, person, quick, strong_key, until
+from tests.support.platform import person, quick, running_platform, strong_key, until
 from veltrix.commands.intake import DemandEstimator, Intake, QueueEntry
 from veltrix.site.event import queue_page
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.event_streams import StreamClient, event_of
 
-SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+FAST_STREAM_SETTINGS = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 async def test_intake_admits_in_arrival_order_and_reports_positions():
@@ -68,19 +68,19 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
     monkeypatch.setattr(
         queue_page, "event_of", lambda name, data: streamed.append(data) or event_of(name, data)
     )
-    async with a_house(SOON) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        await house.pause()
+    async with running_platform(FAST_STREAM_SETTINGS) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
+        await platform.pause()
         sent = [
             asyncio.create_task(
-                house.public.post(
+                platform.public.post(
                     f"/line/{event}", json=person(name), headers={"idempotency-key": strong_key()}
                 )
             )
             for name in ("Ada", "Bob")
         ]
         await until(lambda: all(any(name in item for item in streamed) for name in (b"ada@", b"bob@")))
-        await house.decide()
+        await platform.decide()
         ada, bob = [events_in((await item).text) for item in sent]
         assert ada[0][0] == bob[0][0] == "place"
         stored = [data for name, data in bob if name == "place" and "location" in data]
@@ -93,15 +93,15 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
 async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypatch):
     beats, beat = [], StreamClient.beat
     monkeypatch.setattr(StreamClient, "beat", lambda client: beats.append(beat(client)))
-    async with a_house(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as house:
-        event, turn = await house.open_event(), asyncio.Event()
+    async with running_platform(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
+        event, turn = await platform.open_event(), asyncio.Event()
 
         async def wait_until_released(_event, _):
             await turn.wait()
 
-        house.service.base.submitter.gateway.intake.wait_for_turn = wait_until_released
+        platform.service.base.submitter.gateway.intake.wait_for_turn = wait_until_released
         sent = asyncio.create_task(
-            house.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
+            platform.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
         )
         await until(lambda: len(beats) >= 5)
         turn.set()
@@ -109,12 +109,12 @@ async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypa
 
 
 async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlist():
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 3}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
 
         async def send(name, gets, key):
             body = person(name) | {"seats": [{"category": "std"}] * 2}
-            return await house.public.post(
+            return await platform.public.post(
                 f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
             )
 
@@ -131,8 +131,8 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
 
 
 async def test_request_keeps_its_position_during_a_slow_availability_lookup(monkeypatch):
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         lookup_started, lookup_released = asyncio.Event(), asyncio.Event()
 
         async def slow_lookup(*_):
@@ -141,7 +141,7 @@ async def test_request_keeps_its_position_during_a_slow_availability_lookup(monk
 
         def send(name):
             key = {"idempotency-key": strong_key()}
-            return house.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
+            return platform.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
 
         monkeypatch.setattr(QueuedRegistrationOperations, "_free_seats_if_waitlisted", slow_lookup)
         ada = asyncio.create_task(send("Ada"))

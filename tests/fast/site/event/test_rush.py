@@ -6,14 +6,16 @@ import asyncio
 import gc
 from collections import Counter
 
-from tests.support.house import a_house, person, quick, strong_key
+from tests.support.platform import person, quick, running_platform, strong_key
 from veltrix.commands.intake import Intake, Stage
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.problems import Problem
 
 
-def order(house, event, name):
-    return house.public.post(f"/line/{event}", json=person(name), headers={"idempotency-key": strong_key()})
+def order(platform, event, name):
+    return platform.public.post(
+        f"/line/{event}", json=person(name), headers={"idempotency-key": strong_key()}
+    )
 
 
 async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeypatch):
@@ -23,9 +25,9 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
         "_read_order",
         lambda operations, request: parsed_orders.append(request) or read_order(operations, request),
     )
-    async with a_house(quick(line_shown_after_s=600.0)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
-        other, queries = await house.open_event(), house.service.base.ports.queries
+    async with running_platform(quick(line_shown_after_s=600.0)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
+        other, queries = await platform.open_event(), platform.service.base.ports.queries
         query_event, read_meanwhile = queries.event, []
 
         async def slow_query(event_id):
@@ -37,8 +39,8 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
 
         monkeypatch.setattr(queries, "event", slow_query)
         page, *responses = await asyncio.gather(
-            house.organizer.get(f"/v1/events/{other}"),
-            *(order(house, event, f"Fan{number}") for number in range(400)),
+            platform.organizer.get(f"/v1/events/{other}"),
+            *(order(platform, event, f"Fan{number}") for number in range(400)),
         )
         assert page.status_code == 200
         assert 0 < read_meanwhile[0] <= 200
@@ -73,14 +75,14 @@ async def test_new_request_does_not_overtake_those_just_dequeued():
 
 async def test_a_refused_order_is_freed_without_the_garbage_collector():
     """Thousands of reference cycles would cause long collection pauses."""
-    async with a_house(quick(line_shown_after_s=600.0)) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        await order(house, event, "Ada")
+    async with running_platform(quick(line_shown_after_s=600.0)) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
+        await order(platform, event, "Ada")
         gc.collect()
         gc.disable()
         try:
             before = Counter(map(type, gc.get_objects()))[Problem]
-            assert (await order(house, event, "Bob")).json()["refusal"] == "full"
+            assert (await order(platform, event, "Bob")).json()["refusal"] == "full"
             await asyncio.sleep(0)
             assert Counter(map(type, gc.get_objects()))[Problem] == before
         finally:
@@ -102,16 +104,16 @@ async def test_results_have_priority_over_orders_and_arrivals_without_starvation
 
 
 async def test_returning_visitors_and_other_events_do_not_wait_behind_new_arrivals():
-    async with a_house() as house:
+    async with running_platform() as platform:
         path, other = [
-            "/e/{organizer}/{slug}".format_map((await house.organizer.get(f"/v1/events/{event}")).json())
-            for event in (await house.open_event(), await house.open_event())
+            "/e/{organizer}/{slug}".format_map((await platform.organizer.get(f"/v1/events/{event}")).json())
+            for event in (await platform.open_event(), await platform.open_event())
         ]
-        reload = {"if-none-match": (await house.public.get(path)).headers["etag"]}
+        reload = {"if-none-match": (await platform.public.get(path)).headers["etag"]}
         answered = []
 
         async def get(name, address, headers=None):
-            assert (await house.public.get(address, headers=headers)).status_code in (200, 304)
+            assert (await platform.public.get(address, headers=headers)).status_code in (200, 304)
             answered.append(name)
 
         await asyncio.gather(

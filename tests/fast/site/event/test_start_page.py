@@ -2,40 +2,40 @@
 
 import pytest
 
-from tests.support.house import a_house, quick
+from tests.support.platform import quick, running_platform
 
 
 async def test_start_page_links_to_the_console_and_organizers_with_public_events():
-    async with a_house() as house:
-        assert "/e/acme" not in (await house.public.get("/")).text
-        event = await house.open_event()
-        page = (await house.public.get("/")).text
+    async with running_platform() as platform:
+        assert "/e/acme" not in (await platform.public.get("/")).text
+        event = await platform.open_event()
+        page = (await platform.public.get("/")).text
         assert 'href="/e/acme?lang=en"' in page
         assert 'href="/console"' in page
-        assert (await house.public.get("/e/acme")).status_code == 200, event
+        assert (await platform.public.get("/e/acme")).status_code == 200, event
 
 
 @pytest.mark.parametrize("chosen", ["/e/acme", "https://www.example.org/events"])
 async def test_start_page_redirects_to_the_configured_url(chosen):
-    async with a_house(quick(start_page=chosen)) as house:
-        response = await house.public.get("/", follow_redirects=False)
+    async with running_platform(quick(start_page=chosen)) as platform:
+        response = await platform.public.get("/", follow_redirects=False)
         assert (response.status_code, response.headers["location"]) == (302, chosen)
 
 
 async def test_event_list_is_filtered_and_ordered_across_pages():
-    async with a_house() as house:
+    async with running_platform() as platform:
         ids = [
-            await house.open_event(
+            await platform.open_event(
                 slug=f"e{day}", starts_at=f"2031-10-0{day}T19:00", ends_at=f"2031-10-0{day}T22:00"
             )
             for day in (2, 3, 1)
         ]
-        await house.organizer.post(f"/v1/events/{ids[0]}/close")
+        await platform.organizer.post(f"/v1/events/{ids[0]}/close")
 
         async def list_ids(query):
             event_ids, cursor = [], ""
             while cursor is not None:
-                page = (await house.organizer.get(f"/v1/events?limit=1&{query}{cursor}")).json()
+                page = (await platform.organizer.get(f"/v1/events?limit=1&{query}{cursor}")).json()
                 event_ids += [item["id"] for item in page["items"]]
                 cursor = page["next_cursor"] and f"&cursor={page['next_cursor']}"
             return event_ids
@@ -43,17 +43,17 @@ async def test_event_list_is_filtered_and_ordered_across_pages():
         assert await list_ids("order=start") == [ids[2], ids[0], ids[1]]
         assert await list_ids("order=-start&status=open") == [ids[1], ids[2]]
         assert await list_ids("status=draft") == []
-        assert (await house.organizer.get("/v1/events?order=title")).status_code == 400
+        assert (await platform.organizer.get("/v1/events?order=title")).status_code == 400
 
 
 async def test_event_metadata_is_searchable_patchable_and_private():
-    async with a_house() as house:
-        first = await house.open_event(slug="one", metadata={"crm": "Émile 7", "team": "a"})
-        second = await house.open_event(slug="two", metadata={"crm": "8", "team": "a"})
-        third = await house.open_event(slug="three")
+    async with running_platform() as platform:
+        first = await platform.open_event(slug="one", metadata={"crm": "Émile 7", "team": "a"})
+        second = await platform.open_event(slug="two", metadata={"crm": "8", "team": "a"})
+        third = await platform.open_event(slug="three")
 
         async def search_ids(entry, **params):
-            response = await house.organizer.get("/v1/events", params={"metadata": entry, **params})
+            response = await platform.organizer.get("/v1/events", params={"metadata": entry, **params})
             assert response.status_code == 200, response.text
             return {item["id"] for item in response.json()["items"]}
 
@@ -61,12 +61,12 @@ async def test_event_metadata_is_searchable_patchable_and_private():
         assert await search_ids("team:a") == {first, second}
         assert await search_ids("team:a", order="start", status="open") == {first, second}
         assert await search_ids("team:") == {third}
-        assert (await house.organizer.get("/v1/events?metadata=team")).status_code == 400
-        changed = await house.organizer.patch(
+        assert (await platform.organizer.get("/v1/events?metadata=team")).status_code == 400
+        changed = await platform.organizer.patch(
             f"/v1/events/{second}", json={"metadata": {"team": None, "x": "y"}}
         )
         assert changed.json()["metadata"] == {"crm": "8", "x": "y"}
-        assert "metadata" not in (await house.public.get(f"/v1/events/{second}")).json()
+        assert "metadata" not in (await platform.public.get(f"/v1/events/{second}")).json()
 
 
 async def test_validation_reports_all_invalid_fields_at_once():
@@ -76,8 +76,8 @@ async def test_validation_reports_all_invalid_fields_at_once():
         "pools": [{"key": "a", "capacity": "two"}, {"capacity": 1}],
         "categories": [],
     }
-    async with a_house() as house:
-        response = (await house.organizer.post("/v1/events", json=body)).json()
+    async with running_platform() as platform:
+        response = (await platform.organizer.post("/v1/events", json=body)).json()
     fields = [item["field"] for item in response["errors"]]
     assert fields[:4] == ["/slug", "/titel", "/pools/0/capacity", "/pools/1/key"]
     assert {"/title", "/time_zone", "/starts_at", "/ends_at"} <= set(fields)
@@ -85,7 +85,7 @@ async def test_validation_reports_all_invalid_fields_at_once():
 
 
 async def test_unknown_field_followed_by_malformed_json_returns_400():
-    async with a_house() as house:
+    async with running_platform() as platform:
         headers = {"content-type": "application/json"}
-        response = await house.organizer.post("/v1/events", content=b'{"titel": NaN}', headers=headers)
+        response = await platform.organizer.post("/v1/events", content=b'{"titel": NaN}', headers=headers)
     assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.console.browsing import Browser, a_console
+from tests.support.console.browsing import Browser, running_console
 
 BORN = {"key": "born", "label": "Born", "kind": "date", "scope": "seat", "required": True, "min_age": 18}
 ADULT = {"s0.q.born": "1990-01-01"}
@@ -16,52 +16,52 @@ TASTING = {
 }
 
 
-async def an_order(house, *seats, **settings):
-    await house.adopted()
-    event = await house.open_event(**(TASTING | settings))
+async def create_order(platform, *seats, **settings):
+    await platform.adopted()
+    event = await platform.open_event(**(TASTING | settings))
     body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats or [{"category": "std"}]}
-    order = (await house.register(event, body)).raise_for_status().json()
+    order = (await platform.register(event, body)).raise_for_status().json()
     return event, order["registration"]["id"], f"/r/{order['link']}"
 
 
-async def read(house, order):
-    return (await house.organizer.get(f"/v1/registrations/{order}")).json()
+async def fetch_order(platform, order):
+    return (await platform.organizer.get(f"/v1/registrations/{order}")).json()
 
 
-async def seats_of(house, order):
-    seats = (await read(house, order))["registration"]["seats"]
+async def seats_of(platform, order):
+    seats = (await fetch_order(platform, order))["registration"]["seats"]
     return [(seat["category"], seat["answers"]) for seat in seats]
 
 
 @pytest.mark.parametrize("dialog", ["addons", "slots?seat=2"])
 async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
     """The order is unchanged until the answers are valid, and a double submit counts once."""
-    async with a_console() as (house, _, _):
-        _, order, page = await an_order(
-            house, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
+    async with running_console() as (platform, _, _):
+        _, order, page = await create_order(
+            platform, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
         )
-        buyer, before = Browser(house.client()), await seats_of(house, order)
+        buyer, before = Browser(platform.client()), await seats_of(platform, order)
         await buyer.open(f"{page}/{dialog}")
         assert 'name="s0.q.born"' in await buyer.send({"category": "wine"})
         for born in "", "soon", "2025-01-01":
             assert 'aria-invalid="true"' in await buyer.send({"s0.q.born": born})
-            assert await seats_of(house, order) == before
+            assert await seats_of(platform, order) == before
         form, path = buyer.hidden() | ADULT, buyer.page.url.path
         for _ in range(2):
             assert (await buyer.client.post(path, data=form)).status_code == 303
-        assert await seats_of(house, order) == [("std", {"born": "1990-01-01"}), ("wine", {})]
+        assert await seats_of(platform, order) == [("std", {"born": "1990-01-01"}), ("wine", {})]
 
 
 async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
     """A guest with an address has personal data of their own."""
     guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
-    async with a_console() as (house, _, _):
-        _, order, page = await an_order(house, {"category": "std"}, guest)
-        buyer = Browser(house.client())
+    async with running_console() as (platform, _, _):
+        _, order, page = await create_order(platform, {"category": "std"}, guest)
+        buyer = Browser(platform.client())
         await buyer.open(f"{page}/addons")
         await buyer.send({"category": "wine", "seat": "2"})
         await buyer.send(ADULT)
-        assert await seats_of(house, order) == [("std", {}), ("std", {"born": "1990-01-01"}), ("wine", {})]
+        assert await seats_of(platform, order) == [("std", {}), ("std", {"born": "1990-01-01"}), ("wine", {})]
 
 
 @pytest.mark.parametrize(
@@ -73,32 +73,32 @@ async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
     ],
 )
 async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, seat):
-    async with a_console() as (house, _, sign_in):
-        event, order, page = await an_order(house)
+    async with running_console() as (platform, _, sign_in):
+        event, order, page = await create_order(platform)
         path, staff = f"/v1/registrations/{order}", await sign_in()
-        (await house.organizer.post(f"{path}/{action}", json=body)).raise_for_status()
-        assert (await read(house, order))["missing_answers"] == [{"question": "born", "seat": seat}]
+        (await platform.organizer.post(f"{path}/{action}", json=body)).raise_for_status()
+        assert (await fetch_order(platform, order))["missing_answers"] == [{"question": "born", "seat": seat}]
         assert "Born: Answer missing" in await staff.open(f"/console/events/{event}/people/{order}")
         assert "Still to answer: Born" in await staff.open(page)
-        await house.organizer.patch(
+        await platform.organizer.patch(
             path, json={"seats": [{"number": seat, "answers": {"born": "1990-01-01"}}]}
         )
-        assert "missing_answers" not in await read(house, order)
+        assert "missing_answers" not in await fetch_order(platform, order)
         assert "Still to answer" not in await staff.open(page)
 
 
 async def test_a_transfer_and_a_box_office_sale_show_their_missing_answers():
     """The previous holder's answer does not count for the new one."""
-    async with a_console() as (house, _, _):
-        event, order, _ = await an_order(house, {"category": "bar", "answers": {"born": "1990-01-01"}})
+    async with running_console() as (platform, _, _):
+        event, order, _ = await create_order(platform, {"category": "bar", "answers": {"born": "1990-01-01"}})
         contact = {"name": "Bo", "email": "bo@example.org"}
-        await house.organizer.post(f"/v1/registrations/{order}/transfer", json={"contact": contact})
-        door = house.client(await house.new_key("door"))
+        await platform.organizer.post(f"/v1/registrations/{order}/transfer", json={"contact": contact})
+        door = platform.client(await platform.new_key("door"))
         sale = await door.post(
             f"/v1/events/{event}/door-sales", json={"scan_id": "1", "seats": [{"category": "bar"}]}
         )
         for seat, registration in enumerate((order, sale.json()["registration"]), 1):
-            assert (await read(house, registration))["missing_answers"] == [
+            assert (await fetch_order(platform, registration))["missing_answers"] == [
                 {"question": "born", "seat": seat}
             ]
 
@@ -107,11 +107,11 @@ async def test_the_answer_for_a_former_extra_blocks_no_other_answer():
     """The wine is swapped for juice, which has a question of its own."""
     fruit = {"key": "fruit", "label": "Fruit", "scope": "seat", "required": True, "categories": ["juice"]}
     form = {"version": 1, "questions": [*TASTING["form"]["questions"], fruit]}
-    async with a_console() as (house, _, _):
+    async with running_console() as (platform, _, _):
         seat = {"category": "std", "addons": ["wine"], "answers": {"born": "1990-01-01"}}
-        _, order, page = await an_order(house, seat, form=form)
-        buyer = Browser(house.client())
+        _, order, page = await create_order(platform, seat, form=form)
+        buyer = Browser(platform.client())
         await buyer.open(f"{page}/slots?seat=2")
         await buyer.send({"category": "juice"})
         await buyer.send({"s0.q.fruit": "Pear"})
-        assert (await seats_of(house, order))[0][1]["fruit"] == "Pear"
+        assert (await seats_of(platform, order))[0][1]["fruit"] == "Pear"

@@ -11,8 +11,8 @@ from dataclasses import replace
 import pytest
 
 from tests.support import draws
-from tests.support.house import a_house, person, quick, strong_key
-from tests.support.site.entrants import entered, open_draw, pass_time, unverified
+from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.site.entrants import create_confirmed_entry, create_unverified_entry, open_draw, pass_time
 from tests.support.site.outline import Outline
 from veltrix.domain.draws.protocol import entry_id, short_entry
 from veltrix.formatting.formatter import Formatter
@@ -23,190 +23,201 @@ WORDS = texts("en", "pages")["entry"]
 PAID = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}, "at_door": True}
 
 
-async def page(house, path):
-    response = await house.public.get(path)
+async def fetch_html(platform, path):
+    response = await platform.public.get(path)
     assert response.status_code == 200, response.text
     return response.text
 
 
-def seen(html):
+def visible_text(html):
     return " ".join(re.sub("<[^>]*>", " ", html).split())
 
 
 @pytest.mark.parametrize("beacon", [True, False])
 async def test_the_event_explains_its_draw_in_five_sentences(beacon):
     """The text says that a draw without the beacon is weaker. The page is publicly cacheable."""
-    async with a_house() as house:
-        response = await house.public.get(f"/e/{await open_draw(house, beacon=beacon)}")
+    async with running_platform() as platform:
+        response = await platform.public.get(f"/e/{await open_draw(platform, beacon=beacon)}")
         assert response.headers["cache-control"].startswith("public")
         rules = response.text.partition("<ol")[2].partition("</ol>")[0]
-        assert (rules.count("<li>"), seen(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
+        assert (rules.count("<li>"), visible_text(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
         [proof] = [address for address in Outline(response.text).addresses if "/draw" in address]
-        await page(house, proof)
+        await fetch_html(platform, proof)
 
 
 @pytest.mark.parametrize("guests", [0, 2])
 async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
-    async with a_house() as house:
-        event = await open_draw(house, 2, payment=PAID)
+    async with running_platform() as platform:
+        event = await open_draw(platform, 2, payment=PAID)
         for number in range(guests):
-            added = await house.organizer.post(
+            added = await platform.organizer.post(
                 f"/v1/events/{event}/registrations",
                 json=person(f"Guest{number}"),
                 headers={"idempotency-key": strong_key()},
             )
             assert added.status_code == 201, added.text
         for path in (f"/e/{event}", f"/embed/{event}", f"/embed/{event}/seats", "/e/acme"):
-            text = seen(await page(house, path))
+            text = visible_text(await fetch_html(platform, path))
             assert re.search("[Ee]nter (the draw )?until", text), path
             assert not re.search(r"Sold out|\d left|Waitlist|Join the waitlist", text), path
-        details = await page(house, f"/e/{event}?step=details")
+        details = await fetch_html(platform, f"/e/{event}?step=details")
         form = Outline(details)
-        assert WORDS["enter"] in seen(details) and "payment" not in form.values
-        submitted = await house.public.post(
+        assert WORDS["enter"] in visible_text(details) and "payment" not in form.values
+        submitted = await platform.public.post(
             f"/e/{event}", data=form.values | {"name": "Ada", "email": "ada@example.org"}
         )
-        assert "not in the draw yet" in await page(house, submitted.headers["location"])
+        assert "not in the draw yet" in await fetch_html(platform, submitted.headers["location"])
 
 
 async def test_entry_is_confirmed_only_by_posting_the_mailed_code():
-    async with a_house() as house:
-        event = await open_draw(house)
-        path, code = await unverified(house, event, "Ada")
-        form = Outline(await page(house, f"{path}?code={code}")).hidden
-        order_page = await page(house, path)
+    async with running_platform() as platform:
+        event = await open_draw(platform)
+        path, code = await create_unverified_entry(platform, event, "Ada")
+        form = Outline(await fetch_html(platform, f"{path}?code={code}")).hidden
+        order_page = await fetch_html(platform, path)
         assert (
             "not in the draw yet" in order_page and code not in order_page and "data-stream" not in order_page
         )
-        assert not (await house.public.post(f"{path}/confirm", data={"key": strong_key()})).is_redirect
-        assert (await house.public.post(f"{path}/confirm", data=form)).status_code == 303
-        order_page = await page(house, f"{path}?code={code}")
-        [row] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert not (await platform.public.post(f"{path}/confirm", data={"key": strong_key()})).is_redirect
+        assert (await platform.public.post(f"{path}/confirm", data=form)).status_code == 303
+        order_page = await fetch_html(platform, f"{path}?code={code}")
+        [row] = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert WORDS["entered"] in order_page and short_entry(entry_id(row["id"])) in order_page
         assert "close this page" in order_page and "data-stream" not in order_page
 
 
 async def test_a_mailbox_enters_again_only_after_withdrawing():
     """The refused entry's page keeps saying why, and no longer asks to confirm."""
-    async with a_house() as house:
-        event = await open_draw(house)
-        first = await entered(house, event, "Ada")
-        second, code = await unverified(house, event, "Ada")
-        refused = await house.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
-        for html in refused.text, await page(house, second), await page(house, f"{second}?code={code}"):
-            assert seen(html).count("already an entry for this mailbox") == 1
+    async with running_platform() as platform:
+        event = await open_draw(platform)
+        first = await create_confirmed_entry(platform, event, "Ada")
+        second, code = await create_unverified_entry(platform, event, "Ada")
+        refused = await platform.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
+        for html in (
+            refused.text,
+            await fetch_html(platform, second),
+            await fetch_html(platform, f"{second}?code={code}"),
+        ):
+            assert visible_text(html).count("already an entry for this mailbox") == 1
             assert "not in the draw" not in html and WORDS["confirm"] not in html
-        assert "Withdraw entry" in await page(house, f"{first}/cancel")
-        await house.public.post(f"{first}/cancel", data={"key": strong_key()})
-        assert WORDS["withdrawn"] in await page(house, first)
-        assert WORDS["entered"] in await page(house, await entered(house, event, "Ada"))
+        assert "Withdraw entry" in await fetch_html(platform, f"{first}/cancel")
+        await platform.public.post(f"{first}/cancel", data={"key": strong_key()})
+        assert WORDS["withdrawn"] in await fetch_html(platform, first)
+        assert WORDS["entered"] in await fetch_html(
+            platform, await create_confirmed_entry(platform, event, "Ada")
+        )
 
 
 async def test_pages_say_that_entries_are_late_while_waiting_for_the_beacon():
-    async with a_house() as house:
-        house.beacon.is_down = True
-        event = await open_draw(house, beacon=True)
-        early, (slow, code) = await entered(house, event, "Ada"), await unverified(house, event, "Bob")
-        await page(house, f"/e/{event}")
-        await pass_time(house, event, "closed_ms")
-        public = await page(house, f"/e/{event}")
+    async with running_platform() as platform:
+        platform.beacon.is_down = True
+        event = await open_draw(platform, beacon=True)
+        early, (slow, code) = (
+            await create_confirmed_entry(platform, event, "Ada"),
+            await create_unverified_entry(platform, event, "Bob"),
+        )
+        await fetch_html(platform, f"/e/{event}")
+        await pass_time(platform, event, "closed_ms")
+        public = await fetch_html(platform, f"/e/{event}")
         assert WORDS["running"] in public and WORDS["no_advantage"] not in public
-        assert WORDS["confirm_late"] in await page(house, f"{slow}?code={code}")
-        late = f"/r/{(await house.register(event, person('Cy'))).json()['link']}"
+        assert WORDS["confirm_late"] in await fetch_html(platform, f"{slow}?code={code}")
+        late = f"/r/{(await platform.register(event, person('Cy'))).json()['link']}"
         for path, text_key in ((early, "beacon_lead"), (late, "late_lead")):
-            text = await page(house, path)
+            text = await fetch_html(platform, path)
             assert WORDS[text_key] in text and "data-stream" not in text
 
 
 @pytest.mark.parametrize("payment", [None, PAID], ids=["no payment", "transfer"])
 async def test_each_entrant_sees_their_own_draw_position(payment):
-    async with a_house() as house:
+    async with running_platform() as platform:
         terms = payment and {"transfer": payment["transfer"]}
-        event = await open_draw(house, payment=terms, waitlist={"size": 9})
-        paths = [await entered(house, event, name) for name in ("Ada", "Bob", "Cy", "Di")]
-        await pass_time(house, event, "finished_ms")
+        event = await open_draw(platform, payment=terms, waitlist={"size": 9})
+        paths = [await create_confirmed_entry(platform, event, name) for name in ("Ada", "Bob", "Cy", "Di")]
+        await pass_time(platform, event, "finished_ms")
         pages = {}
         for path in paths:
-            html = await page(house, path)
-            pages[int(re.search(r"Your place in the draw (\d) of 4", seen(html))[1])] = html
+            html = await fetch_html(platform, path)
+            pages[int(re.search(r"Your place in the draw (\d) of 4", visible_text(html))[1])] = html
             assert WORDS["check"] in html
             for language in STANDARD_LANGUAGES:
-                await page(house, f"{path}?lang={language}")
+                await fetch_html(platform, f"{path}?lang={language}")
         assert ("Please transfer" if payment else "<h1>You won the draw</h1>") in pages[1]
         assert ["went to place 1." in pages[place] for place in (1, 2, 3, 4)] == [False, True, True, True]
         assert "next in line" in pages[2] and "number 3 in line" in pages[4]
         assert not any("data-stream" in pages[place] for place in (2, 3, 4))
-        public = await page(house, f"/e/{event}")
+        public = await fetch_html(platform, f"/e/{event}")
         assert WORDS["check"] in public and "Join the waitlist" in public
 
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
     """The position in the request queue could be mistaken for the chance of winning."""
-    async with a_house(quick(line_shown_after_s=0.01)) as house:
-        event = await open_draw(house)
-        form = Outline(await page(house, f"/e/{event}?seats=1&step=details")).hidden
-        await house.pause()
-        submitted = await house.public.post(
+    async with running_platform(quick(line_shown_after_s=0.01)) as platform:
+        event = await open_draw(platform)
+        form = Outline(await fetch_html(platform, f"/e/{event}?seats=1&step=details")).hidden
+        await platform.pause()
+        submitted = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"}
         )
-        waiting, words = await page(house, submitted.headers["location"]), texts("en", "pages")
+        waiting, words = await fetch_html(platform, submitted.headers["location"]), texts("en", "pages")
         assert words["line_begin"] in waiting
         assert not [name for name in ("line", "line_order", "in_line_soon") if words[name] in waiting]
         reload = re.search(r'href="(\?[^"]*)"[^>]*>\s*Reload', waiting)[1].replace("&amp;", "&")
-        assert words["line_order"] not in await page(
-            house, submitted.url.join(submitted.headers["location"]).join(reload)
+        assert words["line_order"] not in await fetch_html(
+            platform, submitted.url.join(submitted.headers["location"]).join(reload)
         )
 
 
 async def test_waitlisted_group_is_told_that_too_few_tickets_were_left():
-    async with a_house() as house:
-        draw = await draws.open_draw(house, beacon=False)
+    async with running_platform() as platform:
+        draw = await draws.open_draw(platform, beacon=False)
         entries = [await draw.enter(name, seats=2) for name in ("Ada", "Bob")]
         event = await draw.finish()
         [waiting] = [entry for entry in entries if (await draw.stored(entry)).status == "waitlisted"]
-        text = await page(house, f"/r/{waiting['link']}")
+        text = await fetch_html(platform, f"/r/{waiting['link']}")
         assert "next in line" not in text and "number 1 in line. Smaller orders may" in text
         overtaken = replace(event, draw=replace(event.draw, last_seated_place=3))
-        view = entry_view(await draw.stored(waiting), overtaken, Formatter("en", house.clock.now_ms()))
+        view = entry_view(await draw.stored(waiting), overtaken, Formatter("en", platform.clock.now_ms()))
         assert view.why_waiting == WORDS["too_few"]
 
 
 async def test_promoted_entrant_is_told_that_they_moved_up():
-    async with a_house() as house:
-        event = await open_draw(house, payment={"transfer": PAID["transfer"]})
-        paths = [await entered(house, event, name) for name in ("Ada", "Bob")]
-        await pass_time(house, event, "finished_ms")
-        winner, other = paths if WORDS["won"] in await page(house, paths[0]) else reversed(paths)
-        await house.public.post(f"{winner}/cancel", data={"key": strong_key()})
-        text = await page(house, other)
+    async with running_platform() as platform:
+        event = await open_draw(platform, payment={"transfer": PAID["transfer"]})
+        paths = [await create_confirmed_entry(platform, event, name) for name in ("Ada", "Bob")]
+        await pass_time(platform, event, "finished_ms")
+        winner, other = paths if WORDS["won"] in await fetch_html(platform, paths[0]) else reversed(paths)
+        await platform.public.post(f"{winner}/cancel", data={"key": strong_key()})
+        text = await fetch_html(platform, other)
         assert WORDS["moved_up"] in text and WORDS["won"] not in text and "went to place" not in text
 
 
 async def test_an_entrant_reads_that_the_beacon_is_overdue():
-    async with a_house() as house:
-        draw = await draws.open_draw(house)
+    async with running_platform() as platform:
+        draw = await draws.open_draw(platform)
         path = f"/r/{(await draw.enter())['link']}"
         await draw.make_beacon_overdue()
-        assert WORDS["overdue_lead"] in await page(house, path)
+        assert WORDS["overdue_lead"] in await fetch_html(platform, path)
 
 
 async def test_oversized_entry_and_email_change_are_refused_immediately():
-    async with a_house() as house:
-        draw = await draws.open_draw(house)
-        assert "party_too_large" in (await house.register(draw.event, person("Bob", seats=4))).text
+    async with running_platform() as platform:
+        draw = await draws.open_draw(platform)
+        assert "party_too_large" in (await platform.register(draw.event, person("Bob", seats=4))).text
         link = (await draw.enter())["link"]
-        moved = await house.public.post(f"/v1/registrations/{link}/address", json={"email": "b@example.org"})
+        moved = await platform.public.post(
+            f"/v1/registrations/{link}/address", json={"email": "b@example.org"}
+        )
         assert "organizer_must_change" in moved.text
-        assert "Keep everything" not in await page(house, f"/r/{link}/cancel")
+        assert "Keep everything" not in await fetch_html(platform, f"/r/{link}/cancel")
 
 
 async def test_after_closing_an_entry_can_only_be_withdrawn_as_a_whole():
     """The page offers no change that would be refused."""
-    async with a_house() as house:
-        draw = await draws.open_draw(house)
+    async with running_platform() as platform:
+        draw = await draws.open_draw(platform)
         path = f"/r/{(await draw.enter('Ada', seats=2))['link']}"
         for is_open in (True, False):
-            assert (f"{path}/change" in await page(house, path)) == is_open
-            cancel = seen(await page(house, f"{path}/cancel"))
+            assert (f"{path}/change" in await fetch_html(platform, path)) == is_open
+            cancel = visible_text(await fetch_html(platform, f"{path}/cancel"))
             assert "Withdraw entry" in cancel and ("Give back 1 ticket" in cancel) == is_open
             await draw.fix_list()

@@ -8,9 +8,9 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.house import House, a_house, person, quick, strong_key
+from tests.support.platform import Platform, person, quick, running_platform, strong_key
 from tests.support.site.links import link_in
-from tests.support.site.my_tickets import tickets_mailed
+from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
 from veltrix.messaging.suppressions import email_hashes
@@ -41,69 +41,69 @@ def test_only_clear_typos_of_well_known_domains_get_a_suggestion(typed, suggesti
     assert suggest_email_correction(typed) == suggestion
 
 
-async def registered(house: House, event: str, email: str, name: str = "Ada") -> str:
+async def register_with_email(platform: Platform, event: str, email: str, name: str = "Ada") -> str:
     """Register with this address and return the link."""
     body = person(name)
     body["contact"]["email"] = email
-    created = await house.register(event, body, prefer="wait=10")
+    created = await platform.register(event, body, prefer="wait=10")
     assert created.status_code == 201, created.text
     return str(created.json()["link"])
 
 
-async def admitted(house: House, event: str, ticket: str) -> bool:
+async def admitted(platform: Platform, event: str, ticket: str) -> bool:
     """Return whether a scan of this code checks somebody in."""
     scan = {"ticket": ticket, "scan_id": strong_key()}
-    response = await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+    response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
     assert response.is_success or "ticket_replaced" in response.text, response.text
     return response.is_success
 
 
 async def test_pages_say_when_the_server_cannot_send_mail():
-    async with a_house(quick(mail_leaves=False)) as house:
-        event = await house.open_event()
-        link = await registered(house, event, "ada@example.org")
+    async with running_platform(quick(mail_leaves=False)) as platform:
+        event = await platform.open_event()
+        link = await register_with_email(platform, event, "ada@example.org")
         for path in (f"/r/{link}/address", "/tickets", f"/tickets/{event}"):
             form_data = {"key": strong_key(), "email": "ada@example.com"}
-            response = await house.public.post(path, data=form_data)
+            response = await platform.public.post(path, data=form_data)
             assert response.status_code == 303, response.text
-            page = (await house.public.get(response.headers["location"])).text
+            page = (await platform.public.get(response.headers["location"])).text
             assert "We can’t send e-mails at the moment." in page, path
             assert "on its way" not in page, path
-        page = (await house.public.get(f"/e/{event}?step=details")).text
+        page = (await platform.public.get(f"/e/{event}?step=details")).text
         assert "This server sends no e-mails" in page
 
 
 async def test_email_change_takes_effect_after_confirmation():
     """The old address is notified without learning the new one."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event()
-        link = await registered(house, event, "ada@gmial.com")
-        page = (await house.public.get(f"/r/{link}")).text
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event()
+        link = await register_with_email(platform, event, "ada@gmial.com")
+        page = (await platform.public.get(f"/r/{link}")).text
         assert "Did you mean ada@gmail.com?" in page
-        form = (await house.public.get(f"/r/{link}/address")).text
+        form = (await platform.public.get(f"/r/{link}/address")).text
         assert 'value="ada@gmail.com"' in form
         form_data = {"key": strong_key(), "email": "ada@gmail.com"}
-        assert (await house.public.post(f"/r/{link}/address", data=form_data)).status_code == 303
-        ((recipient, mail),) = mails(house)
+        assert (await platform.public.post(f"/r/{link}/address", data=form_data)).status_code == 303
+        ((recipient, mail),) = mails(platform)
         assert recipient == "ada@gmail.com"
         confirm_link = link_in(mail)
-        assert "ada@gmail.com" in (await house.public.get(confirm_link)).text
-        assert "ada@gmial.com" in (await house.public.get(f"/r/{link}")).text
-        confirmed = await house.public.post(confirm_link, data={"key": strong_key()})
+        assert "ada@gmail.com" in (await platform.public.get(confirm_link)).text
+        assert "ada@gmial.com" in (await platform.public.get(f"/r/{link}")).text
+        confirmed = await platform.public.post(confirm_link, data={"key": strong_key()})
         assert confirmed.status_code == 303, confirmed.text
-        new = (await house.public.get(confirmed.headers["location"])).text
+        new = (await platform.public.get(confirmed.headers["location"])).text
         assert "E-mail address changed." in new
         assert "gmial" not in new
-        before = await house.public.get(f"/r/{link}")
+        before = await platform.public.get(f"/r/{link}")
         assert (before.status_code, "a new e-mail address" in before.text) == (410, True)
         assert ("Find my tickets" in before.text, "copied" in before.text) == (True, False)
-        _, (recipient, mail) = mails(house)
+        _, (recipient, mail) = mails(platform)
         assert recipient == "ada@gmial.com"
         assert "ada@gmail.com" not in mail.as_string()
-        assert (await house.public.post(confirm_link, data={"key": "again"})).headers["location"].partition(
-            "?"
-        )[0] == confirmed.headers["location"].partition("?")[0]
+        assert (await platform.public.post(confirm_link, data={"key": "again"})).headers[
+            "location"
+        ].partition("?")[0] == confirmed.headers["location"].partition("?")[0]
 
 
 @pytest.mark.parametrize(
@@ -117,125 +117,129 @@ async def test_email_change_takes_effect_after_confirmation():
 )
 async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, message):
     """The token in the page's URL works only for this registration and cannot confirm the change."""
-    async with a_house() as house:
-        event = await house.open_event()
-        link, other = [await registered(house, event, f"{name}@example.org") for name in ("ada", "eve")]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        link, other = [
+            await register_with_email(platform, event, f"{name}@example.org") for name in ("ada", "eve")
+        ]
         typed = {"key": strong_key(), "email": "ada@example.com"}
-        path = (await house.public.post(f"/r/{link}/address", data=typed)).headers["location"]
-        assert "A link is on its way" in (await house.public.get(path)).text
-        (action,) = await house.notification_settings.actions(0, 9)
-        now_ms = house.clock.now_ms()
-        await house.notices.carry_out(action, Progress(), now_ms, [notice_for_direct_mail(action, EMAIL)])
-        (claimed,) = await house.notices.claim(now_ms, 1, 60_000)
+        path = (await platform.public.post(f"/r/{link}/address", data=typed)).headers["location"]
+        assert "A link is on its way" in (await platform.public.get(path)).text
+        (action,) = await platform.notification_settings.actions(0, 9)
+        now_ms = platform.clock.now_ms()
+        await platform.notices.carry_out(action, Progress(), now_ms, [notice_for_direct_mail(action, EMAIL)])
+        (claimed,) = await platform.notices.claim(now_ms, 1, 60_000)
         again_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
-        await house.notices.finish([Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)])
-        page = (await house.public.get(path)).text
+        await platform.notices.finish(
+            [Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)]
+        )
+        page = (await platform.public.get(path)).text
         assert f"{message} ada@example.com." in page
         assert 'value="ada@example.com"' in page
         assert ("Open it to confirm" in page) is (status not in FAILED)
         assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
         for wrong in (path.replace(link, other), path[:-9], f"{path}é"):
-            page = await house.public.get(wrong)
+            page = await platform.public.get(wrong)
             assert (page.status_code, "ada@example.com" in page.text) == (200, False)
-        assert (await house.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
+        assert (await platform.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
 
 
 async def test_email_change_replaces_unclaimed_ticket_links():
     """The owner of the old address may have seen the links."""
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(attendee_names=True)
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(attendee_names=True)
         seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        created = (await house.register(event, person() | {"seats": seats})).json()
+        created = (await platform.register(event, person() | {"seats": seats})).json()
         old = created["link"]
-        view = (await house.public.get(f"/v1/registrations/{old}")).json()
+        view = (await platform.public.get(f"/v1/registrations/{old}")).json()
         _, seat = view["registration"]["seats"]
         friend = f"/r/{seat['claim_link']}"
         typed = {"key": strong_key(), "email": "ada@example.com"}
-        assert (await house.public.post(f"/r/{old}/address", data=typed)).status_code == 303
-        confirmed = await house.public.post(link_in(mails(house)[0][1]), data={"key": strong_key()})
+        assert (await platform.public.post(f"/r/{old}/address", data=typed)).status_code == 303
+        confirmed = await platform.public.post(link_in(mails(platform)[0][1]), data={"key": strong_key()})
         assert confirmed.status_code == 303, confirmed.text
         page_path = confirmed.headers["location"].partition("?")[0]
         typed = {"key": strong_key(), "name": "Bob", "email": "bob@example.org"}
-        assert (await house.public.post(f"{friend}/change", data=typed)).status_code == 410
+        assert (await platform.public.post(f"{friend}/change", data=typed)).status_code == 410
         path = f"/v1{page_path.replace('/r/', '/registrations/')}"
-        _, seat = (await house.public.get(path)).json()["registration"]["seats"]
-        claimed = await house.public.post(f"/r/{seat['claim_link']}/change", data=typed)
+        _, seat = (await platform.public.get(path)).json()["registration"]["seats"]
+        claimed = await platform.public.post(f"/r/{seat['claim_link']}/change", data=typed)
         assert claimed.status_code == 303, claimed.text
-        cancelled = await house.public.post(
+        cancelled = await platform.public.post(
             f"{path}/cancel", json={"seat": seat["number"]}, headers={"idempotency-key": strong_key()}
         )
         assert cancelled.status_code == 200, cancelled.text
 
 
 async def test_email_change_invalidates_all_ticket_codes_of_the_order():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
         seats = [{"category": "std"} | item for item in ({}, *friends)]
-        created = (await house.register(event, person() | {"seats": seats})).json()
+        created = (await platform.register(event, person() | {"seats": seats})).json()
         typed = {"key": strong_key(), "email": "ada@example.com"}
-        await house.public.post(f"/r/{created['link']}/address", data=typed)
-        confirm_link = link_in(mails(house)[0][1])
-        assert "get a new ticket too" in (await house.public.get(confirm_link)).text
-        await house.public.post(confirm_link, data={"key": strong_key()})
+        await platform.public.post(f"/r/{created['link']}/address", data=typed)
+        confirm_link = link_in(mails(platform)[0][1])
+        assert "get a new ticket too" in (await platform.public.get(confirm_link)).text
+        await platform.public.post(confirm_link, data={"key": strong_key()})
         before = created["registration"]["seats"]
-        assert not any([await admitted(house, event, seat["ticket"]) for seat in before])
+        assert not any([await admitted(platform, event, seat["ticket"]) for seat in before])
         claimed, unclaimed = (
-            f"/v1/registrations/{house.signer.seat_link(created['registration']['id'], seat['number'], 1)}"
+            f"/v1/registrations/{platform.signer.seat_link(created['registration']['id'], seat['number'], 1)}"
             for seat in before[1:]
         )
-        (current_ticket,) = (await house.public.get(claimed)).json()["registration"]["seats"]
-        assert await admitted(house, event, current_ticket["ticket"])
-        assert (await house.public.get(unclaimed)).status_code == 410
+        (current_ticket,) = (await platform.public.get(claimed)).json()["registration"]["seats"]
+        assert await admitted(platform, event, current_ticket["ticket"])
+        assert (await platform.public.get(unclaimed)).status_code == 410
 
 
 async def test_attendee_email_change_replaces_their_link_and_code():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event()
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event()
         friend = {"name": "Bob", "email": "bob@gmial.com"}
         seats = [{"category": "std"}, {"category": "std", "attendee": friend}]
-        created = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        page_path = f"/r/{house.signer.seat_link(created['id'], created['seats'][1]['number'], 1)}"
-        assert f"{page_path}/address" in (await house.public.get(f"{page_path}?all=1")).text
+        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()["registration"]
+        page_path = f"/r/{platform.signer.seat_link(created['id'], created['seats'][1]['number'], 1)}"
+        assert f"{page_path}/address" in (await platform.public.get(f"{page_path}?all=1")).text
         form_data = {"key": strong_key(), "email": "bob@gmail.com"}
-        assert (await house.public.post(f"{page_path}/address", data=form_data)).status_code == 303
-        confirm_link = link_in(mails(house)[0][1])
-        assert "get a new ticket too" not in (await house.public.get(confirm_link)).text
-        new = f"/r/{house.signer.seat_link(created['id'], created['seats'][1]['number'], 2)}"
+        assert (await platform.public.post(f"{page_path}/address", data=form_data)).status_code == 303
+        confirm_link = link_in(mails(platform)[0][1])
+        assert "get a new ticket too" not in (await platform.public.get(confirm_link)).text
+        new = f"/r/{platform.signer.seat_link(created['id'], created['seats'][1]['number'], 2)}"
         for _ in range(2):
-            confirmed = await house.public.post(confirm_link, data={"key": strong_key()})
+            confirmed = await platform.public.post(confirm_link, data={"key": strong_key()})
             assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (303, new)
-        assert "bob@gmail.com" in (await house.public.get(f"{new}?all=1")).text
-        assert (await house.public.get(page_path)).status_code == 410
-        assert not await admitted(house, event, created["seats"][1]["ticket"])
-        assert [recipient for recipient, _ in mails(house)] == ["bob@gmail.com", "bob@gmial.com"]
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert "bob@gmail.com" in (await platform.public.get(f"{new}?all=1")).text
+        assert (await platform.public.get(page_path)).status_code == 410
+        assert not await admitted(platform, event, created["seats"][1]["ticket"])
+        assert [recipient for recipient, _ in mails(platform)] == ["bob@gmail.com", "bob@gmial.com"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["email"] == "ada@example.org"
         assert row["seats"][1]["attendee"]["email"] == "bob@gmail.com"
-        await house.public.post(f"{new}/address", data=form_data | {"key": strong_key()})
-        same = await house.public.post(link_in(mails(house)[-1][1]), data={"key": strong_key()})
-        assert (await house.public.get(same.headers["location"])).status_code == 200
+        await platform.public.post(f"{new}/address", data=form_data | {"key": strong_key()})
+        same = await platform.public.post(link_in(mails(platform)[-1][1]), data={"key": strong_key()})
+        assert (await platform.public.get(same.headers["location"])).status_code == 200
 
 
 async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event()
-        link = await registered(house, event, "ada@example.org")
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event()
+        link = await register_with_email(platform, event, "ada@example.org")
         path = f"/v1/registrations/{link}/address"
-        assert (await house.public.post(path, json={"email": "ada"})).status_code == 422
+        assert (await platform.public.post(path, json={"email": "ada"})).status_code == 422
         for _ in range(limits.ADDRESS_ASKED_MAX):
-            assert (await house.public.post(path, json={"email": "eve@example.org"})).status_code == 204
-        assert (await house.public.post(path, json={"email": "eve@example.org"})).status_code == 429
-        confirm_link = link_in(mails(house)[0][1]).removeprefix("/a/")
-        forged = await house.public.post(f"/v1/addresses/{confirm_link[:-4]}AAAA/confirm")
+            assert (await platform.public.post(path, json={"email": "eve@example.org"})).status_code == 204
+        assert (await platform.public.post(path, json={"email": "eve@example.org"})).status_code == 429
+        confirm_link = link_in(mails(platform)[0][1]).removeprefix("/a/")
+        forged = await platform.public.post(f"/v1/addresses/{confirm_link[:-4]}AAAA/confirm")
         assert (forged.status_code, forged.json()["type"].rpartition(":")[2]) == (410, "address_link_over")
-        confirmed = await house.public.post(f"/v1/addresses/{confirm_link}/confirm")
+        confirmed = await platform.public.post(f"/v1/addresses/{confirm_link}/confirm")
         assert confirmed.status_code == 200, confirmed.text
-        view = (await house.public.get(f"/v1/registrations/{confirmed.json()['link']}")).json()
+        view = (await platform.public.get(f"/v1/registrations/{confirmed.json()['link']}")).json()
         assert view["contact"]["email"] == "eve@example.org"
 
 
@@ -243,103 +247,107 @@ async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
     ("reason", "message"), [(Reason.BOUNCE, "couldn’t deliver"), (Reason.MANUAL, "are turned off")]
 )
 async def test_page_warns_when_mail_to_the_address_is_suppressed(reason, message):
-    async with a_house() as house:
-        event = await house.open_event()
-        link = await registered(house, event, "ada@example.org")
-        address = email_hashes(house.signer, "acme", "ada@example.org")[0]
-        await house.notification_settings.suppress([Suppression("acme", address, EVERY_CATEGORY, reason, 1)])
-        page = (await house.public.get(f"/r/{link}")).text
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        link = await register_with_email(platform, event, "ada@example.org")
+        address = email_hashes(platform.signer, "acme", "ada@example.org")[0]
+        await platform.notification_settings.suppress(
+            [Suppression("acme", address, EVERY_CATEGORY, reason, 1)]
+        )
+        page = (await platform.public.get(f"/r/{link}")).text
         assert message in page
         assert ('id="mail-returned"' in page) is (reason is Reason.BOUNCE)
         assert not re.search('id="mail-returned"[^>]* hidden', page)
 
 
 async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
-    async with a_house() as house:
-        await house.adopted()
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+    async with running_platform() as platform:
+        await platform.adopted()
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
         seats = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
-        created = (await house.register(event, person("Ada") | {"seats": seats})).json()
+        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()
         path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
-        assert "did not arrive" not in (await house.public.get(path)).text
-        address = email_hashes(house.signer, "acme", "bob@gmial.com")[0]
+        assert "did not arrive" not in (await platform.public.get(path)).text
+        address = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
         bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
-        await house.notification_settings.suppress([bounce])
-        page = (await house.public.get(path)).text
+        await platform.notification_settings.suppress([bounce])
+        page = (await platform.public.get(path)).text
         assert "The ticket for bob didn’t arrive" in page
-        dialog = (await house.public.get(f"{path}/friend")).text
+        dialog = (await platform.public.get(f"{path}/friend")).text
         assert re.findall(r'value="(\w+@[^"]+)', dialog) == ["bob@gmail.com"]
         for email in ("bob", "Bob@gmial.com"):
             typed = {"key": strong_key(), "seat": str(numbers[1]), "email": email}
-            wrong = await house.public.post(f"{path}/friend", data=typed)
+            wrong = await platform.public.post(f"{path}/friend", data=typed)
             assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
         typed |= {"key": strong_key(), "email": "bob@gmail.com"}
         for _ in range(2):
-            confirmed = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
+            confirmed = await platform.public.post(f"{path}/friend", data=typed, follow_redirects=True)
             assert "Address saved." in confirmed.text and "didn’t arrive" not in confirmed.text
         other = {"key": strong_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
-        assert (await house.public.post(f"{path}/friend", data=other)).status_code != 303
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert (await platform.public.post(f"{path}/friend", data=other)).status_code != 303
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["attendee"]["email"] for seat in row["seats"][1:]] == ["bob@gmail.com", "eve@gmial.com"]
-        facts = await house.ledger.facts(0, 0, 100)
+        facts = await platform.ledger.facts(0, 0, 100)
         assert [str(item.kind) for item in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
         codes = [item["ticket"] for item in created["registration"]["seats"]]
-        assert [await admitted(house, event, code) for code in codes] == [True, False, True]
-        assert house.signer.ticket(event, numbers[1], 2) in confirmed.text
+        assert [await admitted(platform, event, code) for code in codes] == [True, False, True]
+        assert platform.signer.ticket(event, numbers[1], 2) in confirmed.text
 
 
 async def test_one_mail_has_the_links_to_all_registrations():
     """The response does not reveal whether the address is known, and a repeated request sends no second
     mail.
     """
-    async with a_house() as house:
-        first, second = [await house.open_event(title=title) for title in ("Gala", "Fair")]
-        links = [await registered(house, event, "Ada@example.org") for event in (first, second)]
-        await registered(house, second, "eve@example.org", "Eve")
+    async with running_platform() as platform:
+        first, second = [await platform.open_event(title=title) for title in ("Gala", "Fair")]
+        links = [await register_with_email(platform, event, "Ada@example.org") for event in (first, second)]
+        await register_with_email(platform, second, "eve@example.org", "Eve")
         responses = []
         for email in ("ada@example.org", "ada@example.org", "nobody@example.org"):
-            page = await house.public.post("/tickets", data={"email": email})
+            page = await platform.public.post("/tickets", data={"email": email})
             responses.append((page.status_code, page.headers["location"]))
-            assert (await house.public.post("/v1/tickets", json={"email": email})).status_code == 204
-            await tickets_mailed(house)
+            assert (await platform.public.post("/v1/tickets", json={"email": email})).status_code == 204
+            await wait_for_ticket_mails(platform)
         assert len({*responses}) == 1
-        ((recipient, mail),) = mails(house)
+        ((recipient, mail),) = mails(platform)
         assert recipient == "ada@example.org"
         text = mail.get_body(("plain",)).get_content()
         assert re.findall(r"/r/(\w+)", text) == links
         assert "Gala" in text
-        assert (await house.public.post("/tickets", data={"email": "ada"})).status_code == 422
+        assert (await platform.public.post("/tickets", data={"email": "ada"})).status_code == 422
 
 
 async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         for seats in (1, 2):
-            assert (await house.register(event, person("Ada", seats))).status_code == 201
-        form_data = await house.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
+            assert (await platform.register(event, person("Ada", seats))).status_code == 201
+        form_data = await platform.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
         assert form_data.status_code == 303
-        await tickets_mailed(house)
-        ((_, mail),) = mails(house)
+        await wait_for_ticket_mails(platform)
+        ((_, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
         assert "1 × Standard" in text and "2 × Standard" in text and "commandé le" in text
 
 
 async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is_owed():
-    async with a_house() as house:
-        event = await house.open_event(payment={"at_door": True})
-        paid, free = [await registered(house, event, f"{name}@example.org") for name in ("ada", "eve")]
-        view = (await house.public.get(f"/v1/registrations/{paid}")).json()["registration"]
+    async with running_platform() as platform:
+        event = await platform.open_event(payment={"at_door": True})
+        paid, free = [
+            await register_with_email(platform, event, f"{name}@example.org") for name in ("ada", "eve")
+        ]
+        view = (await platform.public.get(f"/v1/registrations/{paid}")).json()["registration"]
         path = f"/v1/registrations/{view['id']}"
         assert (
-            await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
+            await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
         ).status_code == 200
         for link in (paid, free):
-            assert (await house.public.post(f"/v1/registrations/{link}/cancel")).status_code == 200
+            assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).status_code == 200
         for email in ("ada@example.org", "eve@example.org"):
-            assert (await house.public.post("/v1/tickets", json={"email": email})).status_code == 204
-            await tickets_mailed(house)
-        ((recipient, mail),) = mails(house)
+            assert (await platform.public.post("/v1/tickets", json={"email": email})).status_code == 204
+            await wait_for_ticket_mails(platform)
+        ((recipient, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
         assert (recipient, re.findall(r"/r/(\w+)", text)) == ("ada@example.org", [paid])
         assert "cancelled, refund pending" in text
@@ -347,11 +355,11 @@ async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is
 
 async def test_ticket_search_over_many_events_yields_to_the_event_loop(monkeypatch):
     """Reads from a file-based ledger never yield by themselves."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         for _ in range(40):
-            event = await house.open_event()
-        await registered(house, event, "ada@example.org")
-        reads, max_reads, read = 0, 0, house.ledger.registrations
+            event = await platform.open_event()
+        await register_with_email(platform, event, "ada@example.org")
+        reads, max_reads, read = 0, 0, platform.ledger.registrations
 
         async def counting_read(*args):
             nonlocal reads, max_reads
@@ -359,9 +367,11 @@ async def test_ticket_search_over_many_events_yields_to_the_event_loop(monkeypat
             max_reads = max(max_reads, reads)
             return await read(*args)
 
-        monkeypatch.setattr(house.ledger, "registrations", counting_read)
-        assert (await house.public.post("/v1/tickets", json={"email": "ada@example.org"})).status_code == 204
-        while not mails(house):
+        monkeypatch.setattr(platform.ledger, "registrations", counting_read)
+        assert (
+            await platform.public.post("/v1/tickets", json={"email": "ada@example.org"})
+        ).status_code == 204
+        while not mails(platform):
             reads = 0
             await asyncio.sleep(0)
         assert 2 <= max_reads <= 32

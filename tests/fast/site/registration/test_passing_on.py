@@ -6,12 +6,12 @@ A buyer who transfers the whole registration gets an order link, which shows onl
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import strong_key
 from tests.support.invoices.business import ADDRESS
 from tests.support.payments.shop import eventually
-from tests.support.series.date_changes import a_course, take
+from tests.support.platform import strong_key
+from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.site.outline import Outline
-from tests.support.site.passing_on import ADA, BO, EVENT, WAYS, a_scene, link_in
+from tests.support.site.passing_on import ADA, BO, EVENT, WAYS, link_in, transfer_harness
 from veltrix.domain import limits
 from veltrix.schemas.personal_data import decrypt_payloads
 
@@ -20,7 +20,7 @@ ADAS_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE8937040044053201300
 GUEST = {"name": "Cleo Guest", "email": "cleo@example.org"}
 
 
-async def after_paying_and_cancelling_the_box(scene):
+async def pay_and_cancel_box_ticket(scene):
     """Leave Ada with a €40 ticket. Of her cancelled €74 ticket, €37 is a fee and €37 is owed to her."""
     registration, link = await scene.register("std", "box")
     await scene.pay(registration, 11400)
@@ -32,9 +32,9 @@ async def after_paying_and_cancelling_the_box(scene):
 @pytest.mark.parametrize(("way", "by"), WAYS)
 async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
     """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
-    async with a_scene() as scene:
-        public = scene.house.public
-        registration, first_link = await after_paying_and_cancelling_the_box(scene)
+    async with transfer_harness() as scene:
+        public = scene.platform.public
+        registration, first_link = await pay_and_cancel_box_ticket(scene)
         received, ada_link, bo_link = await scene.pass_on(way, first_link if by == "holder" else registration)
         scene.seen["bo"] = [scene.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
         assert (received == registration) == (ada_link != first_link) == (way == "all")
@@ -64,7 +64,7 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13 "))
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == ada_link
-        await scene.document_mailed(ada_link, 6 if way == "all" else 8)
+        await scene.wait_for_document_mail(ada_link, 6 if way == "all" else 8)
         assert ("Passed on" if way == "all" else "What you passed on") in await scene.page("ada", ada_link)
 
         saved = await public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
@@ -103,7 +103,7 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
 @pytest.mark.parametrize("way", ["seat", "all"])
 @pytest.mark.parametrize("invoice", [True, False])
 async def test_buyer_still_owes_a_transferred_ticket_only_if_invoiced(way, invoice):
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, link = await scene.register("std", invoice=invoice)
         _, ada_link, bo_link = await scene.pass_on(way, link)
         assert "Please transfer €40 " in await scene.page("bo", bo_link)
@@ -115,12 +115,12 @@ async def test_buyer_still_owes_a_transferred_ticket_only_if_invoiced(way, invoi
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(way):
-    async with a_scene() as scene:
-        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+    async with transfer_harness() as scene:
+        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
         registration, link = await scene.register("std", invoice=False)
         await scene.pay(registration, 4000)
         _, ada_link, bo_link = await scene.pass_on(way, link)
-        bo_link = link_in((await take(scene.house, bo_link, other_date)).headers["location"])
+        bo_link = link_in((await submit_date_change(scene.platform, bo_link, other_date)).headers["location"])
         assert (await scene.mails()).keys() == {"bo"}
         await scene.page("bo", bo_link)
         await scene.post(bo_link, "cancel")
@@ -131,7 +131,7 @@ async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(wa
             ada_link,
         )
         assert (
-            await scene.house.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
+            await scene.platform.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
         assert "You get €20 back By bank transfer to DE89" in await scene.page("ada", ada_link)
         assert "You get €" not in await scene.page("bo", bo_link)
@@ -143,9 +143,9 @@ async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(wa
 
 async def test_an_order_link_opens_nothing_but_the_order():
     """The old link stays dead. The page has a label for each field, in every language."""
-    async with a_scene() as scene:
-        public = scene.house.public
-        registration, first_link = await after_paying_and_cancelling_the_box(scene)
+    async with transfer_harness() as scene:
+        public = scene.platform.public
+        registration, first_link = await pay_and_cancel_box_ticket(scene)
         _, ada_link, bo_link = await scene.pass_on("all", registration)
         assert "link_replaced" in (await public.get(f"/v1/registrations/{first_link}")).json()["type"]
         for language, heading in {
@@ -172,20 +172,20 @@ async def test_an_order_link_opens_nothing_but_the_order():
 
 async def test_the_buyer_corrects_their_invoice_with_the_order_link():
     """The invoice does not name the new holder, who is not notified."""
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, _ = await scene.register("std")
         _, ada_link, _ = await scene.pass_on("all", registration)
         form = ADDRESS | {"name": "Analytical Engines", "key": strong_key()}
-        assert (await scene.house.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
-        await scene.document_mailed(ada_link, 3)
+        assert (await scene.platform.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
+        await scene.wait_for_document_mail(ada_link, 3)
         assert len(scene.seen["bo"]) == 1
-        export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+        export = await scene.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         assert ("Analytical Engines" in export.text, BO["name"] in export.text) == (True, False)
 
 
 async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
     """The new holder does not see the ticket that was cancelled earlier."""
-    async with a_scene(categories=[{"key": "std"}], refund_steps=[]) as scene:
+    async with transfer_harness(categories=[{"key": "std"}], refund_steps=[]) as scene:
         registration, link = await scene.register("std", "std", invoice=False)
         await scene.post(link, "cancel", {"seat": 2})
         await scene.mails()
@@ -197,7 +197,7 @@ async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
 
 async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
     """The total alone does not say it, because a payment and its refund stand beside it."""
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, link = await scene.register("std", invoice=False)
         await scene.pay(registration, 4000)
         await scene.pay(registration, -4000)
@@ -208,7 +208,7 @@ async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
 
 async def erase(scene, person):
     path = f"/v1/events/{scene.event}/erasures"
-    response = await scene.house.organizer.post(path, json={"email": person["email"]})
+    response = await scene.platform.organizer.post(path, json={"email": person["email"]})
     assert response.status_code == 200, response.text
     await scene.mails()
     return response.json()
@@ -218,12 +218,12 @@ async def erase(scene, person):
 @pytest.mark.parametrize(("erased", "other"), [(ADA, BO), (BO, ADA)], ids=["previous", "new"])
 async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erased, other):
     """The invoice and the refund are reported for the previous holder, whose export has their notices."""
-    async with a_scene() as scene:
-        registration, _ = await after_paying_and_cancelling_the_box(scene)
+    async with transfer_harness() as scene:
+        registration, _ = await pay_and_cancel_box_ticket(scene)
         received, ada_link, _ = await scene.pass_on(way, registration)
         await scene.post(received, "cancel")
-        await scene.document_mailed(ada_link, 4)
-        export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+        await scene.wait_for_document_mail(ada_link, 4)
+        export = await scene.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         (event,) = export.json()["events"]
         assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
         assert BO["name"] not in export.text
@@ -238,17 +238,17 @@ async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erase
 
 
 async def former_holders_data(scene, registration):
-    (former,) = (await scene.house.ledger.registration(registration)).former_holders
-    (person,) = await decrypt_payloads(scene.house.vault, scene.event, [former.box])
+    (former,) = (await scene.platform.ledger.registration(registration)).former_holders
+    (person,) = await decrypt_payloads(scene.platform.vault, scene.event, [former.box])
     return person
 
 
 async def test_erasing_a_former_holders_guest_keeps_the_former_holder():
     """The data of both was encrypted under one key."""
-    async with a_scene() as scene:
+    async with transfer_harness() as scene:
         registration, link = await scene.register("std", invoice=False)
         await scene.pay(registration, 4000)
-        changed = await scene.house.public.patch(
+        changed = await scene.platform.public.patch(
             f"/v1/registrations/{link}", json={"seats": [{"number": 1, "attendee": GUEST}]}
         )
         assert changed.is_success, changed.text
@@ -263,17 +263,17 @@ async def test_erasing_a_former_holders_guest_keeps_the_former_holder():
 
 async def test_answer_deletion_covers_former_holders_but_keeps_their_names():
     form = {"questions": [{"key": "diet", "kind": "text", "label": "Diet"}]}
-    async with a_scene(form=form, answers_kept_days=1) as scene:
-        house = scene.house
+    async with transfer_harness(form=form, answers_kept_days=1) as scene:
+        platform = scene.platform
         registration, _ = await scene.register("std", invoice=False, answers={"diet": "vegan"})
         await scene.pay(registration, 4000)
         await scene.pass_on("all", registration)
-        ends_ms = (await house.ledger.event(scene.event)).event.spec.ends_ms()
+        ends_ms = (await platform.ledger.event(scene.event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms + 2 * limits.DAY_MS)
-        await house.service.features.answer_deletion.start_due_jobs()
+        await platform.service.features.answer_deletion.start_due_jobs()
 
         async def has_ended():
-            (job,) = (await house.organizer.get("/v1/jobs", params={"event": scene.event})).json()["items"]
+            (job,) = (await platform.organizer.get("/v1/jobs", params={"event": scene.event})).json()["items"]
             return job["ended_at"]
 
         await eventually(has_ended)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.house import House, a_house, person, strong_key
+from tests.support.platform import Platform, person, running_platform, strong_key
 from tests.support.site.conference import ACCOUNT, BOB, conference
 from tests.support.site.order_page import sums, words_on
 from tests.support.site.outline import Outline
@@ -18,19 +18,19 @@ from veltrix.ports.errors import OutcomeUnknown
 from veltrix.schemas.personal_data import decrypt_registrations
 
 
-async def read(house: House, path: str) -> str:
+async def read(platform: Platform, path: str) -> str:
     """Return a page with HTML entities and non-breaking spaces decoded."""
-    return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
+    return html.unescape((await platform.public.get(path)).text).replace("\u00a0", " ")
 
 
-async def press(house: House, path: str, **fields: Any) -> str:
+async def submit_form(platform: Platform, path: str, **fields: Any) -> str:
     """Submit a form and return the resulting page."""
-    response = await house.public.post(path, data={"key": strong_key()} | fields)
+    response = await platform.public.post(path, data={"key": strong_key()} | fields)
     assert response.status_code in (200, 303), response.text
     return (
         html.unescape(response.text)
         if response.status_code == 200
-        else await read(house, response.headers["location"])
+        else await read(platform, response.headers["location"])
     )
 
 
@@ -41,44 +41,46 @@ def number_of(created: dict[str, Any], category: str) -> int:
 
 
 async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
-    async with a_house() as house:
-        created, path = await conference(house, payment={"at_door": True})
-        text = await read(house, path)
+    async with running_platform() as platform:
+        created, path = await conference(platform, payment={"at_door": True})
+        text = await read(platform, path)
         assert "You’re going" in text
         assert "Rust Waitlist, number 1" in words_on(text)
         assert "€125 to pay at the door" in text
-        text = await press(house, f"{path}/cancel", seat=number_of(created, "rust"))
+        text = await submit_form(platform, f"{path}/cancel", seat=number_of(created, "rust"))
         assert "“Rust” was cancelled." in text
         assert text.count("cancelled") == 1, "the extra is no longer listed"
-        text = await press(house, f"{path}/addons", seat=number_of(created, "conf"), category="go")
+        text = await submit_form(platform, f"{path}/addons", seat=number_of(created, "conf"), category="go")
         assert "Extra added." in text
         assert "Conference · Go · Dinner" in text
 
 
 async def test_tickets_are_numbered_per_order_without_addons():
-    async with a_house() as house:
+    async with running_platform() as platform:
         two = {"category": "conf", "addons": ["go", "eat"]}, {"category": "conf"}
-        created, path = await conference(house, *two, returning=True)
+        created, path = await conference(platform, *two, returning=True)
         first, second = [
             item["number"] for item in created["registration"]["seats"] if not item.get("addon_to")
         ]
-        text = await read(house, path)
+        text = await read(platform, path)
         assert re.findall(r"(Ticket \d+) of 2", text) == ["Ticket 1", "Ticket 2"]
-        assert re.findall(r"<legend>(Ticket \d+)", await read(house, f"{path}/change")) == [
+        assert re.findall(r"<legend>(Ticket \d+)", await read(platform, f"{path}/change")) == [
             "Ticket 1",
             "Ticket 2",
         ]
-        assert "Pass on ticket 2" in await press(house, f"{path}/offer", seat=second)
-        assert "Ticket 1 was cancelled." in await press(house, f"{path}/cancel", seat=first)
+        assert "Pass on ticket 2" in await submit_form(platform, f"{path}/offer", seat=second)
+        assert "Ticket 1 was cancelled." in await submit_form(platform, f"{path}/cancel", seat=first)
 
 
 async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
     rule = "you wait for that too"
-    async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        assert rule not in (await house.public.get(f"/e/{event}")).text
-        links = [(await house.register(event, person(name))).json()["link"] for name in ("Eve", "Bob", "Ada")]
-        next_one, last = [await read(house, f"/r/{link}") for link in links[1:]]
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+        assert rule not in (await platform.public.get(f"/e/{event}")).text
+        links = [
+            (await platform.register(event, person(name))).json()["link"] for name in ("Eve", "Bob", "Ada")
+        ]
+        next_one, last = [await read(platform, f"/r/{link}") for link in links[1:]]
         assert "You’re next in line." in next_one
         assert "You’re number 2 in line." in last
         for text in (next_one, last):
@@ -86,80 +88,80 @@ async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
 
 
 async def test_page_shows_bank_account_reference_and_deadline():
-    async with a_house() as house:
-        _, path = await conference(house, payment={"transfer": ACCOUNT})
-        text = await read(house, path)
+    async with running_platform() as platform:
+        _, path = await conference(platform, payment={"transfer": ACCOUNT})
+        text = await read(platform, path)
         assert re.search(r"Please transfer €125 by \d+ \w+", words_on(text))
         assert "DE89 3704 0044 0532 0130 00" in text
-        reference = (await house.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
+        reference = (await platform.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
         assert reference["registration"]["payment"]["reference"] in text
         assert "/confirm" not in text
 
 
 async def test_ticket_link_shows_and_cancels_only_that_ticket():
-    async with a_house() as house:
-        created, path = await conference(house, {"category": "conf"}, BOB)
+    async with running_platform() as platform:
+        created, path = await conference(platform, {"category": "conf"}, BOB)
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
-        text = await read(house, ticket_path)
+        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
+        text = await read(platform, ticket_path)
         assert "bob@example.org" in text
         assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
         assert text.count('class="qr"') == 1
         assert "€" not in text
-        offered = await press(house, f"{ticket_path}/offer", seat=seat)
+        offered = await submit_form(platform, f"{ticket_path}/offer", seat=seat)
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
-        assert "Bob has a ticket for you" in await read(house, url[1])
-        assert "Ticket cancelled" in await press(house, f"{ticket_path}/cancel", seat=seat)
-        assert "You’re going" in await read(house, path)
+        assert "Bob has a ticket for you" in await read(platform, url[1])
+        assert "Ticket cancelled" in await submit_form(platform, f"{ticket_path}/cancel", seat=seat)
+        assert "You’re going" in await read(platform, path)
 
 
 async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
-    async with a_house() as house:
+    async with running_platform() as platform:
         form = {
             "version": 1,
             "questions": [{"key": "diet", "label": "Diet?", "scope": "seat", "required": True}],
         }
         seats = [{"category": "conf", "answers": {"diet": "x"}}] * 2
-        event = await house.open_event(**CONFERENCE, form=form, payment={"at_door": True})
-        created = (await house.register(event, person("Ada") | {"seats": seats})).json()
+        event = await platform.open_event(**CONFERENCE, form=form, payment={"at_door": True})
+        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()
         path, seat = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
-        offered = await press(house, f"{path}/offer", seat=seat)
+        offered = await submit_form(platform, f"{path}/offer", seat=seat)
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
-        page = await house.public.get(url[1])
+        page = await platform.public.get(url[1])
         assert "Ada has a ticket for you" in page.text
         assert "You pay €100 at the door." in page.text
         form_data = Outline(page.text).hidden | {"name": "Fay", "email": "fay@example.org"}
-        wrong = await house.public.post(url[1], data=form_data)
+        wrong = await platform.public.post(url[1], data=form_data)
         assert wrong.status_code == 422
         assert re.search(r'id="s0.q.diet-error">\S', wrong.text)
         form_data |= Outline(wrong.text).hidden | {"s0.q.diet": "vegan"}
-        responses = [await house.public.post(url[1], data=form_data) for _ in range(2)]
+        responses = [await platform.public.post(url[1], data=form_data) for _ in range(2)]
         assert [item.status_code for item in responses] == [303, 303]
         assert responses[0].headers["location"] == responses[1].headers["location"]
         new = responses[0].headers["location"]
-        text = await read(house, new)
+        text = await read(platform, new)
         assert "fay@example.org" in text
         assert "Ada" not in text
-        assert 'value="vegan"' in await read(house, new.replace("?", "/change?"))
-        text = await read(house, path)
+        assert 'value="vegan"' in await read(platform, new.replace("?", "/change?"))
+        text = await read(platform, path)
         assert "Passed on" in text
         assert "Fay" not in text
-        ended = await house.public.get(url[1])
+        ended = await platform.public.get(url[1])
         assert ended.status_code == 410
         assert "This offer has ended" in ended.text
 
 
 async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
-    async with a_house() as house:
-        event = await house.open_event(**CONFERENCE, payment={"at_door": True})
-        await house.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
-        created = (await house.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
-        offered = await press(house, f"/r/{created['link']}/offer", seat=number_of(created, "conf"))
+    async with running_platform() as platform:
+        event = await platform.open_event(**CONFERENCE, payment={"at_door": True})
+        await platform.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
+        created = (await platform.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
+        offered = await submit_form(platform, f"/r/{created['link']}/offer", seat=number_of(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
-        offer = await read(house, url[1])
+        offer = await read(platform, url[1])
         assert "Ada has a place on the waitlist for you" in offer
         for text in (offered, offer):
             assert "stays part of the order" in text
@@ -167,34 +169,34 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
 
 
 async def test_an_offer_names_who_made_it():
-    async with a_house() as house:
-        created, path = await conference(house, {"category": "conf"}, BOB)
+    async with running_platform() as platform:
+        created, path = await conference(platform, {"category": "conf"}, BOB)
         registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{house.signer.seat_link(registration, seat, 1)}"
+        ticket_path = f"/r/{platform.signer.seat_link(registration, seat, 1)}"
         for giver, page in (("Ada", path), ("Bob", ticket_path)):
-            offered = await press(house, f"{page}/offer", seat=seat)
+            offered = await submit_form(platform, f"{page}/offer", seat=seat)
             url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
             assert url is not None
-            assert f"{giver} has a ticket for you" in await read(house, url[1])
+            assert f"{giver} has a ticket for you" in await read(platform, url[1])
 
 
 async def test_fully_transferred_order_shows_passed_on_instead_of_cancelled():
-    async with a_house() as house:
-        created, path = await conference(house)
-        offered = await press(house, f"{path}/offer", seat=number_of(created, "conf"))
+    async with running_platform() as platform:
+        created, path = await conference(platform)
+        offered = await submit_form(platform, f"{path}/offer", seat=number_of(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
-        await press(house, url[1], name="Fay", email="fay@example.org")
-        text = await read(house, path)
+        await submit_form(platform, url[1], name="Fay", email="fay@example.org")
+        text = await read(platform, path)
         assert "<h1>Passed on</h1>" in text
         assert "cancelled" not in text.lower()
 
 
 @pytest.mark.parametrize("rule", ["passing_on", "returning"])
 async def test_pages_offer_only_what_the_event_allows(rule):
-    async with a_house() as house:
-        _, path = await conference(house, {"category": "conf"}, {"category": "conf"}, **{rule: False})
-        text = await read(house, path)
+    async with running_platform() as platform:
+        _, path = await conference(platform, {"category": "conf"}, {"category": "conf"}, **{rule: False})
+        text = await read(platform, path)
         assert ("/offer" in text) is (rule != "passing_on")
         assert ("/cancel" in text) is (rule != "returning")
 
@@ -206,16 +208,16 @@ async def test_pages_show_the_cancellation_deadline_and_hide_the_button_after_it
         (1, "You can cancel until"),
         (72, "can no longer be cancelled"),
     ):
-        async with a_house() as house:
-            _, path = await conference(house, {"category": "conf"}, returning_until=hours, **soon)
-            assert ("/cancel" in await read(house, path)) is (hours == 1)
-            (event,) = (await house.organizer.get("/v1/events")).json()["items"]
-            assert expected in await read(house, f"/e/{event['id']}")
+        async with running_platform() as platform:
+            _, path = await conference(platform, {"category": "conf"}, returning_until=hours, **soon)
+            assert ("/cancel" in await read(platform, path)) is (hours == 1)
+            (event,) = (await platform.organizer.get("/v1/events")).json()["items"]
+            assert expected in await read(platform, f"/e/{event['id']}")
 
 
 async def test_an_attendee_changes_their_own_answers():
     """The page behind a single ticket's link has only its questions, with what was answered."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         diet = {
             "key": "diet",
             "label": "Diet?",
@@ -226,44 +228,48 @@ async def test_an_attendee_changes_their_own_answers():
         secret = {"key": "secret", "label": "Secret?"}
         form = {"version": 1, "questions": [diet, secret]}
         created, path = await conference(
-            house, {"category": "conf"}, BOB | {"answers": {"diet": ["a"]}}, form=form
+            platform, {"category": "conf"}, BOB | {"answers": {"diet": ["a"]}}, form=form
         )
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
-        page = await house.public.get(f"{ticket_path}/change")
+        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
+        page = await platform.public.get(f"{ticket_path}/change")
         assert "Secret?" not in page.text
         assert re.search(r'name="s0.q.diet.a"[^>]* checked', page.text)
-        text = await press(house, f"{ticket_path}/change", **{"name": "Bobby", "s0.q.diet.b": "true"})
+        text = await submit_form(
+            platform, f"{ticket_path}/change", **{"name": "Bobby", "s0.q.diet.b": "true"}
+        )
         assert "Changes saved." in text
         assert "Bobby" in text
-        read_back = (await house.public.get(f"/v1{ticket_path.replace('/r/', '/registrations/')}")).json()
+        read_back = (await platform.public.get(f"/v1{ticket_path.replace('/r/', '/registrations/')}")).json()
         assert read_back["answers"] == {"diet": ["b"]}
-        assert "Bobby" in await read(house, path)
-        assert "Diet?" not in html.unescape((await house.public.get(f"{path}/change")).text).split("Seat")[2:]
+        assert "Bobby" in await read(platform, path)
+        assert (
+            "Diet?" not in html.unescape((await platform.public.get(f"{path}/change")).text).split("Seat")[2:]
+        )
 
 
 @pytest.mark.parametrize("waits", [False, True])
 async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(waits):
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             **CONFERENCE | {"pools": [{"key": "hall", "capacity": 1}], "categories": [{"key": "conf"}]}
         )
         created = [
-            (await house.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
+            (await platform.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
         ][waits]
         ref = f"/v1/registrations/{created['link']}"
         seat = created["registration"]["seats"][0]["number"]
-        offer = (await house.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
+        offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
         body, key = (
             {"contact": {"name": "Fay", "email": "fay@example.org"}},
             {"idempotency-key": strong_key()},
         )
         path = f"/v1/offers/{offer}/accept"
-        responses = [await house.public.post(path, json=body, headers=key) for _ in range(2)]
+        responses = [await platform.public.post(path, json=body, headers=key) for _ in range(2)]
         assert [item.status_code for item in responses] == [200, 200], responses[1].text
         assert responses[0].json() == responses[1].json()
-        assert "Fay" in await read(house, f"/r/{responses[0].json()['link']}")
-        late = await house.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        assert "Fay" in await read(platform, f"/r/{responses[0].json()['link']}")
+        late = await platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
         assert late.status_code == 410
 
 
@@ -273,78 +279,80 @@ async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
 
     With `lost`, the outcome of the log append is unknown.
     """
-    async with a_house() as house:
-        created, _ = await conference(house, {"category": "conf"}, BOB)
+    async with running_platform() as platform:
+        created, _ = await conference(platform, {"category": "conf"}, BOB)
         registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        guest = house.signer.seat_link(registration, seat, 1)
+        guest = platform.signer.seat_link(registration, seat, 1)
         ref = f"/v1/registrations/{created['link']}"
-        offer = (await house.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
-        house.log.fault = OutcomeUnknown("lost") if lost else None
+        offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
+        platform.log.fault = OutcomeUnknown("lost") if lost else None
         fay = {"contact": {"name": "Fay", "email": "fay@example.org"}}
         for path, body, location in (
             (f"/v1/registrations/{guest}/cancel", {"seat": seat}, f"/v1/registrations/{guest}"),
             (f"/v1/offers/{offer}/accept", fay, f"/v1/offers/{offer}"),
         ):
-            await house.pause()
-            response = await house.public.post(path, json=body, headers={"prefer": "respond-async"})
+            await platform.pause()
+            response = await platform.public.post(path, json=body, headers={"prefer": "respond-async"})
             assert response.status_code == (503 if lost else 202)
             assert response.headers.get_list("location") == [response.json()["location"]] == [location]
             assert "/v1/decisions" not in response.text
 
 
 async def test_saving_the_same_answers_changes_nothing():
-    async with a_house() as house:
-        event = await house.open_event()
-        link = (await house.register(event, person())).json()["link"]
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        link = (await platform.register(event, person())).json()["link"]
         for name, version in (("Ada", 1), ("Ada King", 2)):
-            await press(house, f"/r/{link}/change?lang=en", name=name)
-            view = (await house.public.get(f"/v1/registrations/{link}")).json()
+            await submit_form(platform, f"/r/{link}/change?lang=en", name=name)
+            view = (await platform.public.get(f"/v1/registrations/{link}")).json()
             assert view["registration"]["version"] == version
 
 
 async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
     question = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
-    async with a_house() as house:
-        event = await house.open_event(
+    async with running_platform() as platform:
+        event = await platform.open_event(
             attendee_names=True, form={"version": 1, "questions": [question]}, venue="Old Town Hall"
         )
         first, later = {"category": "std", "answers": {"diet": "all"}}, {"category": "std"}
-        refused = await house.register(event, person() | {"seats": [first, later]})
+        refused = await platform.register(event, person() | {"seats": [first, later]})
         assert refused.status_code == 422
         later["answers_later"] = True
-        created = (await house.register(event, person() | {"seats": [first, later]})).json()
-        seats = (await house.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+        created = (await platform.register(event, person() | {"seats": [first, later]})).json()
+        seats = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ]
         assert "claim_link" not in seats[0]
         ticket_path = f"/r/{seats[1]['claim_link']}"
-        assert ticket_path in (await house.public.get(f"/r/{created['link']}")).text
-        page = await house.public.get(ticket_path, follow_redirects=True)
+        assert ticket_path in (await platform.public.get(f"/r/{created['link']}")).text
+        page = await platform.public.get(ticket_path, follow_redirects=True)
         assert "This ticket is for you" in page.text
         assert "Thursday 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
         attendee = {"name": "Byron", "email": "byron@example.org"}
-        faulty = await house.public.post(f"{ticket_path}/change", data=attendee | {"key": strong_key()})
+        faulty = await platform.public.post(f"{ticket_path}/change", data=attendee | {"key": strong_key()})
         assert 's0.q.diet-error">Please answer this question.' in faulty.text
-        text = await press(house, f"{ticket_path}/change?lang=fr", **attendee, **{"s0.q.diet": "vegan"})
+        text = await submit_form(
+            platform, f"{ticket_path}/change?lang=fr", **attendee, **{"s0.q.diet": "vegan"}
+        )
         assert "byron@example.org" in text
-        stored = await house.ledger.registration(created["registration"]["id"])
-        (decrypted,) = await decrypt_registrations(house.vault, [stored])
+        stored = await platform.ledger.registration(created["registration"]["id"])
+        (decrypted,) = await decrypt_registrations(platform.vault, [stored])
         assert decrypted.seats[stored.seats[1].number].locale == "fr", "mails use the claimant's language"
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["seats"][1]["attendee"] == attendee
         assert row["seats"][1]["answers"] == {"diet": "vegan"}
-        assert ticket_path not in (await house.public.get(f"/r/{created['link']}")).text
+        assert ticket_path not in (await platform.public.get(f"/r/{created['link']}")).text
         late = {"key": strong_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
         for overrides in ({}, {"redraw": "de"}):
-            second = await house.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
+            second = await platform.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
             assert (second.status_code, "Someone else has claimed this ticket" in second.text) == (409, True)
             assert "Byron" not in second.text and 'name="name"' not in second.text
-        assert (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
-        twice = await house.public.post(
+        assert (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
+        twice = await platform.public.post(
             f"{ticket_path}/change", data=late | attendee | {"s0.q.diet": "vegan"}
         )
         assert twice.status_code == 303, "the claimant may resubmit the form"
-        again = await house.public.patch(
+        again = await platform.public.patch(
             f"/v1{ticket_path.replace('/r/', '/registrations/')}",
             json={"contact": {"email": "eve@example.org"}},
         )
@@ -353,12 +361,12 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
 
 async def test_each_cancellation_option_has_its_own_refund_and_form():
     terms = {"payment": {"at_door": True}, "refund_steps": [{"hours": 1, "percent": 100}]}
-    async with a_house() as house:
-        created, path = await conference(house, {"category": "conf", "addons": ["eat"]}, BOB, **terms)
+    async with running_platform() as platform:
+        created, path = await conference(platform, {"category": "conf", "addons": ["eat"]}, BOB, **terms)
         payments = f"/v1/registrations/{created['registration']['id']}/payments"
-        assert (await house.organizer.post(payments, json={"amount_minor": 22500})).is_success
-        assert "Refund of up to €225" in await read(house, path)
-        dialog = await read(house, f"{path}/cancel")
+        assert (await platform.organizer.post(payments, json={"amount_minor": 22500})).is_success
+        assert "Refund of up to €225" in await read(platform, path)
+        dialog = await read(platform, f"{path}/cancel")
         assert "option" not in Outline(dialog).values, "nothing is preselected"
         options = dialog.rpartition('<div class="actions">')[0].split('<div class="option">')[1:]
         assert [
@@ -369,7 +377,7 @@ async def test_each_cancellation_option_has_its_own_refund_and_form():
             [("€25", "“Dinner”")],
             [("€100", "1 ticket")],
         ]
-        text = await press(house, f"{path}/cancel", **Outline(options[-1]).hidden)
+        text = await submit_form(platform, f"{path}/cancel", **Outline(options[-1]).hidden)
         assert (sums(text)["You get back"], text.count('class="qr"')) == ("€100.00", 1)
 
 
@@ -384,21 +392,21 @@ async def test_each_cancellation_option_has_its_own_refund_and_form():
 )
 async def test_a_page_opens_a_stream_only_while_something_is_pending(payment, addons, query, streams):
     """Pending means the first mail, a waitlisted add-on or a payment."""
-    async with a_house() as house:
-        _, path = await conference(house, {"category": "conf", "addons": addons}, payment=payment)
-        assert ("data-stream" in await read(house, path + query)) is streams
+    async with running_platform() as platform:
+        _, path = await conference(platform, {"category": "conf", "addons": addons}, payment=payment)
+        assert ("data-stream" in await read(platform, path + query)) is streams
 
 
 async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
     """The buyer's dialogs redirect to the ticket, and the ticket's dialogs do not name the buyer."""
-    async with a_house() as house:
-        created, _ = await conference(house, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
+    async with running_platform() as platform:
+        created, _ = await conference(platform, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
+        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
         for dialog in ("addons", "date", "friend", "invoice", "refund-account"):
-            assert (await house.public.get(f"{ticket_path}/{dialog}")).headers[
+            assert (await platform.public.get(f"{ticket_path}/{dialog}")).headers[
                 "location"
             ] == f"{ticket_path}?lang=en"
         for dialog in ("cancel", "details", "offer"):
-            text = words_on(await read(house, f"{ticket_path}/{dialog}"))
+            text = words_on(await read(platform, f"{ticket_path}/{dialog}"))
             assert ("Conference" in text, "ada" in text.lower()) == (True, False)

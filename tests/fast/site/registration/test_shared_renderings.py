@@ -12,12 +12,12 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.house import a_house, person
 from tests.support.invoices.business import SELLER
-from tests.support.payments.shop import begun
+from tests.support.payments.shop import start_online_payment
+from tests.support.platform import person, running_platform
+from tests.support.seats import THEATRE
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.ticket_form import CONFERENCE
-from tests.support.spots import THEATRE
 from veltrix.kit.page_files import PageFiles
 from veltrix.site.common.registration_view import RegistrationViewBuilder
 from veltrix.site.common.shared_renderings import PeriodCache, Placeholders, SharedRenderings
@@ -63,7 +63,7 @@ def without_keys(page: str) -> str:
 
 
 @pytest.fixture
-def long_second():
+def unexpiring_caches():
     """Keep the per-second and per-minute caches from expiring during the test."""
     get = PeriodCache.get
     with (
@@ -74,7 +74,7 @@ def long_second():
         yield
 
 
-@pytest.mark.usefixtures("long_second")
+@pytest.mark.usefixtures("unexpiring_caches")
 @pytest.mark.parametrize(
     ("event_fields", "order_fields"),
     [
@@ -86,20 +86,20 @@ def long_second():
     ids=["free", "waitlist", "at the door", "bank transfer"],
 )
 async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(event_fields, order_fields):
-    async with a_house() as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        event = await house.open_event(**event_fields)
-        await house.register(event, person("Eve") | order_fields)
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/invoice-details", json=SELLER)
+        event = await platform.open_event(**event_fields)
+        await platform.register(event, person("Eve") | order_fields)
         paths = []
         for number, name in enumerate(NAMES):
             contact = {"contact": {"name": name, "email": f"reader{number}@example.org"}}
-            created = await house.register(event, person("Ada") | contact | order_fields)
+            created = await platform.register(event, person("Ada") | contact | order_fields)
             paths.append(f"/r/{created.json()['link']}?done=register")
         with patch.object(PageFiles, "render", autospec=True, side_effect=PageFiles.render) as render:
-            shared = [(await house.public.get(path)).text for path in paths]
+            shared = [(await platform.public.get(path)).text for path in paths]
         assert render.call_count == 1
         with plain_rendering():
-            unshared = [(await house.public.get(path)).text for path in paths]
+            unshared = [(await platform.public.get(path)).text for path in paths]
         assert list(map(without_keys, shared)) == list(map(without_keys, unshared))
         assert ["reader1@" in page for page in shared] == [False, True, False]
 
@@ -117,7 +117,7 @@ def random_order(rng: random.Random, sale: str, number: int) -> dict:
     return order
 
 
-async def change_at_random(house, rng: random.Random, order: dict) -> bool:
+async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
     action, body = rng.choice(
         [
             ("cancel", {}),
@@ -126,32 +126,32 @@ async def change_at_random(house, rng: random.Random, order: dict) -> bool:
             ("transfer", {"seat": order["seats"][-1]["number"], "contact": person("Eve")["contact"]}),
         ]
     )
-    return (await house.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)).is_success
+    return (await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)).is_success
 
 
-@pytest.mark.usefixtures("long_second")
+@pytest.mark.usefixtures("unexpiring_caches")
 @pytest.mark.parametrize("sale", SALES)
 async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(sale):
     rng, view = random.Random(sale), RegistrationViewBuilder.view
-    async with a_house() as house:
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(**SALES[sale])
-        orders = [(await house.register(event, random_order(rng, sale, n))).json() for n in range(16)]
+    async with running_platform() as platform:
+        await platform.adopted()
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(**SALES[sale])
+        orders = [(await platform.register(event, random_order(rng, sale, n))).json() for n in range(16)]
         for order in orders if sale == "paid online" else ():
-            payment = await begun(house, order["link"])
-            await house.public.post(f"/practice-payments/{payment['id']}", data={"do": "pay"})
-            returned = await house.public.get(f"/r/{order['link']}/paid")
+            payment = await start_online_payment(platform, order["link"])
+            await platform.public.post(f"/practice-payments/{payment['id']}", data={"do": "pay"})
+            returned = await platform.public.get(f"/r/{order['link']}/paid")
             assert returned.headers["location"].endswith("done=paid")
         languages = rng.sample(["en", "de", "fr"], 2)
         paths = [f"/r/{order['link']}?done=register&lang={tag}" for order in orders for tag in languages]
 
         async def read(path: str) -> str:
-            return without_keys((await house.public.get(path)).raise_for_status().text)
+            return without_keys((await platform.public.get(path)).raise_for_status().text)
 
         async def compare_and_count_cache_hits() -> int:
             with patch.object(
-                house.clock, "now_ms", return_value=house.clock.now_ms()
+                platform.clock, "now_ms", return_value=platform.clock.now_ms()
             ):  # pages count minutes
                 with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as built:
                     shared = {path: await read(path) for path in rng.sample(paths, len(paths))}
@@ -161,47 +161,49 @@ async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes
             return len(paths) - built.call_count
 
         assert await compare_and_count_cache_hits()
-        assert sum([await change_at_random(house, rng, order["registration"]) for order in orders[::2]])
+        assert sum([await change_at_random(platform, rng, order["registration"]) for order in orders[::2]])
         await compare_and_count_cache_hits()
-        (await house.organizer.patch(f"/v1/events/{event}", json={"venue": "The Barn"})).raise_for_status()
+        (await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "The Barn"})).raise_for_status()
         await compare_and_count_cache_hits()
 
 
-@pytest.mark.usefixtures("long_second")
+@pytest.mark.usefixtures("unexpiring_caches")
 async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
     with patch.object(RegistrationViewBuilder, "_title", lambda viewer, _: f"For {viewer.reader.name}"):
-        async with a_house() as house:
-            event = await house.open_event(**SALES["free"])
+        async with running_platform() as platform:
+            event = await platform.open_event(**SALES["free"])
             for name in ("Ada", "Bob", "Eve"):
-                link = (await house.register(event, person(name))).json()["link"]
+                link = (await platform.register(event, person(name))).json()["link"]
                 for _ in range(3):
-                    assert f"For {name}" in (await house.public.get(f"/r/{link}")).text
+                    assert f"For {name}" in (await platform.public.get(f"/r/{link}")).text
 
 
-@pytest.mark.usefixtures("long_second")
+@pytest.mark.usefixtures("unexpiring_caches")
 async def test_changed_order_event_or_language_is_shown_immediately():
-    async with a_house() as house:
-        event = await house.open_event()
-        link = (await house.register(event)).json()["link"]
-        assert 'class="qr"' in (await house.public.get(f"/r/{link}")).text
-        assert '<html lang="de"' in (await house.public.get(f"/r/{link}?lang=de")).text
-        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "The Boathouse"})
-        assert "The Boathouse" in (await house.public.get(f"/r/{link}")).text
-        await house.public.post(f"/v1/registrations/{link}/cancel")
-        assert 'class="qr"' not in (await house.public.get(f"/r/{link}")).text
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        link = (await platform.register(event)).json()["link"]
+        assert 'class="qr"' in (await platform.public.get(f"/r/{link}")).text
+        assert '<html lang="de"' in (await platform.public.get(f"/r/{link}?lang=de")).text
+        await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "The Boathouse"})
+        assert "The Boathouse" in (await platform.public.get(f"/r/{link}")).text
+        await platform.public.post(f"/v1/registrations/{link}/cancel")
+        assert 'class="qr"' not in (await platform.public.get(f"/r/{link}")).text
 
 
-@pytest.mark.usefixtures("long_second")
+@pytest.mark.usefixtures("unexpiring_caches")
 async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions():
     """Browsers whose different preferences lead to one translation share the skeleton too."""
     view = RegistrationViewBuilder.view
-    async with a_house() as house:
-        event = await house.open_event(**FULL)
-        _, *links = [(await house.register(event, person(f"Guest{n}"))).json()["link"] for n in range(5)]
+    async with running_platform() as platform:
+        event = await platform.open_event(**FULL)
+        _, *links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(5)]
 
         async def read_pages() -> list[str]:
             return [
-                without_keys((await house.public.get(f"/r/{link}", headers={"Accept-Language": tags})).text)
+                without_keys(
+                    (await platform.public.get(f"/r/{link}", headers={"Accept-Language": tags})).text
+                )
                 for link, tags in zip(reversed(links), ("en", "en,de", "en,fr", "en,es"), strict=True)
             ]
 
@@ -213,17 +215,17 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
 
 
 async def test_skeleton_is_refreshed_every_second():
-    async with a_house() as house:
-        event = await house.open_event(**SALES["free"])
-        links = [(await house.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
-        next_minute_ms = (house.clock.now_ms() // 60_000 + 1) * 60_000
+    async with running_platform() as platform:
+        event = await platform.open_event(**SALES["free"])
+        links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
+        next_minute_ms = (platform.clock.now_ms() // 60_000 + 1) * 60_000
         for second in range(3):
             with (
-                patch.object(house.clock, "now_ms", return_value=next_minute_ms + second * 1_000),
+                patch.object(platform.clock, "now_ms", return_value=next_minute_ms + second * 1_000),
                 patch.object(RegistrationViewBuilder, "_title", return_value=f"Second {second}"),
             ):
                 for link in links:
-                    assert f"Second {second}" in (await house.public.get(f"/r/{link}")).text
+                    assert f"Second {second}" in (await platform.public.get(f"/r/{link}")).text
 
 
 def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
@@ -245,8 +247,8 @@ def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
 
 async def test_a_proxy_may_keep_the_service_worker_but_no_order():
     """Order pages are not compressed either, because the compressed size could leak the secret link."""
-    async with a_house() as house:
-        link = (await house.register(await house.open_event())).json()["link"]
-        page = await house.public.get(f"/r/{link}", headers={"Accept-Encoding": "br, gzip"})
+    async with running_platform() as platform:
+        link = (await platform.register(await platform.open_event())).json()["link"]
+        page = await platform.public.get(f"/r/{link}", headers={"Accept-Encoding": "br, gzip"})
         assert (page.headers["cache-control"], page.headers.get("content-encoding")) == ("no-store", None)
-        assert (await house.public.get("/r/worker.js")).headers["cache-control"] == "public, max-age=60"
+        assert (await platform.public.get("/r/worker.js")).headers["cache-control"] == "public, max-age=60"

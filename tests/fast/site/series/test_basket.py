@@ -5,7 +5,8 @@ from random import Random
 
 import pytest
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
+from tests.support.seats import THEATRE, party
 from tests.support.series.subscriptions import (
     MASSAGE,
     MAT,
@@ -20,7 +21,6 @@ from tests.support.series.subscriptions import (
 )
 from tests.support.site.order_page import words_on
 from tests.support.site.outline import Outline
-from tests.support.spots import THEATRE, party
 from veltrix.series.bookings.operations import BookingOperations
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -62,32 +62,32 @@ def random_sale(random):
     return settings, selection, typed
 
 
-async def sell_some(house, events, random):
+async def sell_some(platform, events, random):
     """Other buyers use up early tickets, mats and the code, differently on each date but one."""
     for event in random.sample(events, len(events) - 1):
         for number in range(random.randint(0, 3)):
             seat = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
-            await house.register(
+            await platform.register(
                 event,
                 person(f"Guest{number}", payment="at_door", access_code=random.choice([None, "MEMBER"]))
                 | {"seats": [seat]},
             )
 
 
-async def buy(house, path, selection, typed):
+async def buy(platform, path, selection, typed):
     """Go through both steps. Returns the visible fields of the pages, and the total that was shown."""
-    first_page, page = (await house.public.get(path)).text, await details_page(house, path, selection)
+    first_page, page = (await platform.public.get(path)).text, await details_page(platform, path, selection)
     if 'id="new_code-error"' in page:  # the code is used up on this date
-        page = await details_page(house, path, selection | {"code": ""})
-    page = (await submit(house, path, page, typed | {"redraw": "en"})).text
-    ordered = await submit(house, path, page)
+        page = await details_page(platform, path, selection | {"code": ""})
+    page = (await submit(platform, path, page, typed | {"redraw": "en"})).text
+    ordered = await submit(platform, path, page)
     assert ordered.status_code == 303, words_on(ordered.text)
     fields = {name for name in Outline(first_page + page).fields if not name.startswith("d.")}
     fields |= {"seat map"} if 'value="spots"' in page else set()
     return {name.replace("n.std", "n.early") for name in fields}, int(Outline(page).hidden["total"])
 
 
-async def bought(house, events):
+async def order_summaries(platform, events):
     return [
         (
             order["payment"]["total_minor"],
@@ -98,7 +98,7 @@ async def bought(house, events):
                 if seat["category"] != "mat"
             ],
         )
-        for order in await last_orders(house, events)
+        for order in await last_orders(platform, events)
     ]
 
 
@@ -108,16 +108,16 @@ async def bought(house, events):
 async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed):
     """Two equal series are sold in both ways. Each charges the total that it showed."""
     settings, selection, typed = random_sale(Random(seed))
-    async with a_house() as house:
-        path, together = await three_dates(house, slug="together", **settings)
-        _, alone = await three_dates(house, slug="alone", **settings)
+    async with running_platform() as platform:
+        path, together = await three_dates(platform, slug="together", **settings)
+        _, alone = await three_dates(platform, slug="alone", **settings)
         for events in together, alone:
-            await sell_some(house, events, Random(seed))
-        fields, total_minor = await buy(house, path, selection, typed)
-        singles = [await buy(house, f"/e/{event}", selection, typed) for event in alone]
+            await sell_some(platform, events, Random(seed))
+        fields, total_minor = await buy(platform, path, selection, typed)
+        singles = [await buy(platform, f"/e/{event}", selection, typed) for event in alone]
         assert fields == set().union(*(own_fields for own_fields, _ in singles))
-        orders = await bought(house, together)
-        assert orders == await bought(house, alone)
+        orders = await order_summaries(platform, together)
+        assert orders == await order_summaries(platform, alone)
         assert total_minor == sum(minor for _, minor in singles) == sum(order[0] for order in orders)
 
 
@@ -126,49 +126,52 @@ async def test_the_summary_names_a_date_without_the_code_and_the_extra(waitlist)
     """Resubmitting the form returns the same order, although that order has used up the code and the
     extra.
     """
-    async with a_house() as house:
-        path, events = await three_dates(house, **YOGA, waitlist=waitlist)
-        await house.register(
+    async with running_platform() as platform:
+        path, events = await three_dates(platform, **YOGA, waitlist=waitlist)
+        await platform.register(
             events[1],
             person("Bo", access_code="MEMBER") | {"seats": [{"category": "std", "addons": ["mat"]}]},
         )
-        page = await details_page(house, path, {"n.std": 1, "n.mat": 1, "code": "MEMBER"})
+        page = await details_page(platform, path, {"n.std": 1, "n.mat": 1, "code": "MEMBER"})
         assert "19:00 · €20 · without Rental mat, MEMBER" in words_on(page)
         assert "1 × Rental mat, 2 dates €6.00 €3.00" in words_on(page)
         assert "Total €43.00" in words_on(page)
-        first, second = [await submit(house, path, page) for _ in range(2)]
+        first, second = [await submit(platform, path, page) for _ in range(2)]
         assert first.headers["location"] == second.headers["location"]
-        assert [order[0] for order in await bought(house, events)] == [1150, 2000, 1150]
+        assert [order[0] for order in await order_summaries(platform, events)] == [1150, 2000, 1150]
 
 
 async def test_dates_that_need_a_code_are_booked_once_it_is_entered():
     """A wrong code keeps the chosen dates."""
-    async with a_house() as house:
-        path, events = await three_dates(house, access_codes=[{"code": "MEMBER"}])
-        page = await details_page(house, path, {"n.std": 1, "new_code": "WRONG"})
+    async with running_platform() as platform:
+        path, events = await three_dates(platform, access_codes=[{"code": "MEMBER"}])
+        page = await details_page(platform, path, {"n.std": 1, "new_code": "WRONG"})
         assert 'id="new_code-error"' in page
-        page = (await house.public.get(path, params=Outline(page).values | {"new_code": "MEMBER"})).text
-        page = (await house.public.get(path, params=Outline(page).values | {"step": "details"})).text
-        assert (await submit(house, path, page)).status_code == 303
-        assert [order["status"] for order in await last_orders(house, events)] == ["confirmed"] * 3
+        page = (await platform.public.get(path, params=Outline(page).values | {"new_code": "MEMBER"})).text
+        page = (await platform.public.get(path, params=Outline(page).values | {"step": "details"})).text
+        assert (await submit(platform, path, page)).status_code == 303
+        assert [order["status"] for order in await last_orders(platform, events)] == ["confirmed"] * 3
 
 
 async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkeypatch):
     """Only the processor that decides the command can detect this race."""
-    async with a_house() as house:
-        path, events = await three_dates(house, **YOGA)
-        page, create_booking = await details_page(house, path, {"n.std": 1}), BookingOperations.create_booking
+    async with running_platform() as platform:
+        path, events = await three_dates(platform, **YOGA)
+        page, create_booking = (
+            await details_page(platform, path, {"n.std": 1}),
+            BookingOperations.create_booking,
+        )
 
         async def after_a_new_price(*arguments):
             categories = [STANDARD | {"price": {"amount_minor": 2100}}, MAT]
-            await house.organizer.patch(f"/v1/events/{events[2]}", json={"categories": categories})
+            await platform.organizer.patch(f"/v1/events/{events[2]}", json={"categories": categories})
             return await create_booking(*arguments)
 
         monkeypatch.setattr(BookingOperations, "create_booking", after_a_new_price)
-        refused = await submit(house, path, page)
+        refused = await submit(platform, path, page)
         assert (refused.status_code, "Total €61.00" in words_on(refused.text)) == (409, True)
-        assert [(await house.ledger.event(event)).pools[0].taken for event in events] == [0] * 3
-        assert (await submit(house, path, refused.text)).status_code == 303
+        assert [(await platform.ledger.event(event)).pools[0].taken for event in events] == [0] * 3
+        assert (await submit(platform, path, refused.text)).status_code == 303
 
 
 async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkeypatch):
@@ -176,91 +179,95 @@ async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkey
     monkeypatch.setattr("veltrix.domain.limits.SERIES_PAGE_FRESH_S", 60)
     early = STANDARD | {"key": "early", "pools": ["main", "early"], "price": {"amount_minor": 1500}}
     pools = [{"key": "main", "capacity": 9}, {"key": "early", "capacity": 1}]
-    async with a_house() as house:
-        path, _ = await three_dates(house, pools=pools, categories=[early, STANDARD | {"after": "early"}])
-        faster, slower = [await details_page(house, path, {"n.early": 1}) for _ in range(2)]
-        await submit(house, path, faster, {"email": "bo@example.org"})
-        refused = await submit(house, path, slower)
+    async with running_platform() as platform:
+        path, _ = await three_dates(platform, pools=pools, categories=[early, STANDARD | {"after": "early"}])
+        faster, slower = [await details_page(platform, path, {"n.early": 1}) for _ in range(2)]
+        await submit(platform, path, faster, {"email": "bo@example.org"})
+        refused = await submit(platform, path, slower)
         assert "Total €60.00" in words_on(refused.text)
         assert "prices have changed" in words_on(refused.text)
-        assert (await submit(house, path, refused.text)).status_code == 303
+        assert (await submit(platform, path, refused.text)).status_code == 303
 
 
 @pytest.mark.parametrize("opens_map", [False, True])
 async def test_a_subscriber_gets_the_same_seat_on_every_date(opens_map):
     """Row A is taken on one date, and row B on another."""
-    async with a_house() as house:
-        path, events = await three_dates(house, **THEATRE)
+    async with running_platform() as platform:
+        path, events = await three_dates(platform, **THEATRE)
         for event, row in zip(events[1:], "AB", strict=True):
-            await house.register(event, party("Bo", *(f"{row}/{seat}" for seat in range(1, 9))))
-        page, wish = await details_page(house, path, {"n.std": 1}), {}
+            await platform.register(event, party("Bo", *(f"{row}/{seat}" for seat in range(1, 9))))
+        page, wish = await details_page(platform, path, {"n.std": 1}), {}
         if opens_map:
             page, wish = (
-                (await submit(house, path, page, {"redraw": "spots"})).text,
+                (await submit(platform, path, page, {"redraw": "spots"})).text,
                 {"s0.spot": "Stalls/C/8"},
             )
             assert [f'value="Stalls/{row}/8"' in page for row in "ABC"] == [False, False, True]
-        assert (await submit(house, path, page, wish)).status_code == 303
-        spots = [order["seats"][0]["spot"] for order in await last_orders(house, events)]
-        assert spots == [wish.get("s0.spot", "Stalls/C/4")] * 3
+        assert (await submit(platform, path, page, wish)).status_code == 303
+        seats = [order["seats"][0]["spot"] for order in await last_orders(platform, events)]
+        assert seats == [wish.get("s0.spot", "Stalls/C/4")] * 3
 
 
 async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
-    async with a_house() as house:
+    async with running_platform() as platform:
         box = STANDARD | {"key": "box", "pools": ["mats"]}
-        path, events = await three_dates(house, **YOGA | {"categories": [STANDARD, box]})
-        await house.register(events[0], person("Bo", category="box"))
-        page = await details_page(house, path, {"n.box": 1})
+        path, events = await three_dates(platform, **YOGA | {"categories": [STANDARD, box]})
+        await platform.register(events[0], person("Bo", category="box"))
+        page = await details_page(platform, path, {"n.box": 1})
         assert ("19:00: only 0 left." in words_on(page), 'name="email"' in page) == (True, False)
 
 
 async def test_a_question_of_only_one_date_is_asked_for_that_date():
     """The booking could otherwise never be sent."""
-    async with a_house() as house:
-        path, events = await three_dates(house)
+    async with running_platform() as platform:
+        path, events = await three_dates(platform)
         form = {
             "version": 2,
             "questions": [{"key": "meal", "kind": "text", "label": "Meal", "required": True}],
         }
-        assert (await house.organizer.patch(f"/v1/events/{events[2]}", json={"form": form})).is_success
-        page = await details_page(house, path, {"n.std": 1})
-        assert 'id="q.meal-error"' in (await submit(house, path, page)).text
-        assert (await submit(house, path, page, {"q.meal": "Soup"})).status_code == 303
-        assert [order["answers"] for order in await last_orders(house, events)] == [{}, {}, {"meal": "Soup"}]
+        assert (await platform.organizer.patch(f"/v1/events/{events[2]}", json={"form": form})).is_success
+        page = await details_page(platform, path, {"n.std": 1})
+        assert 'id="q.meal-error"' in (await submit(platform, path, page)).text
+        assert (await submit(platform, path, page, {"q.meal": "Soup"})).status_code == 303
+        assert [order["answers"] for order in await last_orders(platform, events)] == [
+            {},
+            {},
+            {"meal": "Soup"},
+        ]
 
 
 async def test_rules_12_offer_no_bank_transfer_for_several_dates():
-    async with a_house(rules_version=12) as house:
-        path, _ = await three_dates(house)
-        page = await details_page(house, path, {"n.std": 1})
+    async with running_platform(rules_version=12) as platform:
+        path, _ = await three_dates(platform)
+        page = await details_page(platform, path, {"n.std": 1})
         assert 'value="transfer"' not in page
-        assert (await submit(house, path, page)).status_code == 303
+        assert (await submit(platform, path, page)).status_code == 303
 
 
 @pytest.mark.parametrize("nonsense", ["", "x|y|z", "-1", "9" * 30])
 async def test_nonsense_in_any_field_causes_no_server_error(nonsense):
     """Hidden fields come from the browser too."""
-    async with a_house() as house:
-        path, _ = await three_dates(house, **YOGA | THEATRE | {"access_codes": [MEMBER]})
-        page = await details_page(house, path, {"n.std": 1, "code": "MEMBER"})
+    async with running_platform() as platform:
+        path, _ = await three_dates(platform, **YOGA | THEATRE | {"access_codes": [MEMBER]})
+        page = await details_page(platform, path, {"n.std": 1, "code": "MEMBER"})
         for number, name in enumerate([*Outline(page).hidden, "d.unknown", "ticket", "registered"]):
             fields = {"key": f"{Outline(page).hidden['key']}{number}", "again": "yes", name: nonsense}
-            assert (await submit(house, path, page, fields)).status_code < 500, name
+            assert (await submit(platform, path, page, fields)).status_code < 500, name
 
 
 @pytest.mark.parametrize(("uses", "prices"), [(1, ["1.50", "4.50", "3", "9"]), (2, ["1.50", "4.50"] * 2)])
 async def test_extras_show_the_full_price_for_tickets_beyond_the_uses_of_a_code(uses, prices):
     """Each of two tickets is offered a mat and a massage, on one date and on several."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         massage = slot_row("massage", "massage")
         massage["slots"]["count"] = 1
         path, events = await three_dates(
-            house,
+            platform,
             pools=YOGA["pools"],
             categories=[STANDARD, MAT, MASSAGE],
             programme=[massage],
             access_codes=[MEMBER | {"uses": uses}],
         )
         for checkout in path, f"/e/{events[0]}":
-            page = await details_page(house, checkout, {"n.std": 2, "n.mat": 1, "code": "MEMBER"})
+            page = await details_page(platform, checkout, {"n.std": 2, "n.mat": 1, "code": "MEMBER"})
             assert re.findall(r"€([0-9.]+)", words_on(page).partition("Ticket 1 of 2")[2])[:4] == prices

@@ -5,17 +5,23 @@ import re
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.house import a_house, person, strong_key
 from tests.support.payments.shop import TERMS as ONLINE
-from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
+from tests.support.payments.shop import (
+    create_held_order,
+    eventually,
+    online_shop,
+    send_payment_webhook,
+    start_online_payment,
+)
+from tests.support.platform import person, running_platform, strong_key
 from tests.support.series.bookings import book, booking
-from tests.support.series.course_transfers import booked
-from tests.support.series.courses import a_course
-from tests.support.series.date_changes import take
-from tests.support.series.passes import a_card, a_sale, act
+from tests.support.series.course_transfers import book_course_by_transfer
+from tests.support.series.courses import create_course_series
+from tests.support.series.date_changes import submit_date_change
 from tests.support.series.passes import book as visit
+from tests.support.series.passes import buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import a_series, dates
+from tests.support.series.series import create_weekly_series, dates
 from tests.support.site.order_page import sums
 from veltrix.commands.booked_occurrences import decrypt_contact
 from veltrix.encoding.encryption import DateBefore
@@ -23,158 +29,174 @@ from veltrix.encoding.encryption import DateBefore
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-async def read(house, path):
-    return (await house.public.get(path)).text
+async def fetch_html(platform, path):
+    return (await platform.public.get(path)).text
 
 
-def wait_until(house, local):
+def freeze_clock_at(platform, local):
     wall_clock.freeze(local)
 
 
-async def single_dates(house, **changes):
+async def single_dates(platform, **changes):
     """Return a series whose dates are sold alone, and its events."""
-    series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), **changes)
-    return series, [item["event"] for item in await dates(house, series)]
+    series = await create_weekly_series(
+        platform, event=await platform.open_event(**TIMES, **PRICED), **changes
+    )
+    return series, [item["event"] for item in await dates(platform, series)]
 
 
 async def test_a_course_by_transfer_has_one_amount_to_pay():
-    async with a_house() as house:
-        page_path, _, _ = await booked(house)
-        assert sums(await read(house, page_path)) == {"To pay": "€150.00"}
+    async with running_platform() as platform:
+        page_path, _, _ = await book_course_by_transfer(platform)
+        assert sums(await fetch_html(platform, page_path)) == {"To pay": "€150.00"}
 
 
 async def test_a_full_course_offers_no_waitlist():
-    async with a_house() as house:
-        series, events = await a_course(house, pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        assert (await book(house, booking(events, payment="at_door"))).is_success
-        page = await read(house, f"/e/acme/{series}")
+    async with running_platform() as platform:
+        series, events = await create_course_series(
+            platform, pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5}
+        )
+        assert (await book(platform, booking(events, payment="at_door"))).is_success
+        page = await fetch_html(platform, f"/e/acme/{series}")
         assert ("The course is full." in page, "Waitlist" in page) == (True, False)
-        assert "Waitlist" not in await read(house, f"/e/{events[1]}")
+        assert "Waitlist" not in await fetch_html(platform, f"/e/{events[1]}")
 
 
 async def test_a_course_says_that_it_has_begun_or_is_over():
-    async with a_house() as house:
-        series, events = await a_course(house)
-        link = (await book(house, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        link = (await book(platform, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
         for local in ("2031-03-19T12:00", "2031-04-22T20:00"):
-            wait_until(house, local)
-            page = await read(house, f"/e/acme/{series}")
+            freeze_clock_at(platform, local)
+            page = await fetch_html(platform, f"/e/acme/{series}")
             assert ("The course has already started" in page, " left<" in page) == (True, False)
-        wait_until(house, "2031-06-01T12:00")
-        page = await read(house, f"/e/acme/{series}")
+        freeze_clock_at(platform, "2031-06-01T12:00")
+        page = await fetch_html(platform, f"/e/acme/{series}")
         assert ("no more dates" in page, "already started" in page, "planned" in page) == (True, False, False)
-        assert "at the door" not in await read(house, f"/r/{link}?all=1")
+        assert "at the door" not in await fetch_html(platform, f"/r/{link}?all=1")
 
 
 async def test_calendar_without_open_dates_starts_at_the_next_cancelled_one():
-    async with a_house() as house:
-        series, events = await single_dates(house)
+    async with running_platform() as platform:
+        series, events = await single_dates(platform)
         for item in events[1:]:
-            assert (await house.organizer.post(f"/v1/events/{item}/cancel")).is_success
+            assert (await platform.organizer.post(f"/v1/events/{item}/cancel")).is_success
         for local, month in (("2031-03-19T12:00", ["March"]), ("2031-06-01T12:00", [])):
-            wait_until(house, local)
-            page = await read(house, f"/e/acme/{series}")
+            freeze_clock_at(platform, local)
+            page = await fetch_html(platform, f"/e/acme/{series}")
             assert re.findall(r'(?s)id="month".*?<h2>([^<]+)', page.replace("\xa0", " ")) == month
 
 
 async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
-    async with a_house() as house:
-        _, events = await single_dates(house)
-        created = (await house.register(events[0], person("Ada", payment="at_door"))).json()
+    async with running_platform() as platform:
+        _, events = await single_dates(platform)
+        created = (await platform.register(events[0], person("Ada", payment="at_door"))).json()
         page_path, paid = f"/r/{created['link']}", {"amount_minor": 2500, "source": "transfer"}
-        await house.organizer.post(f"/v1/registrations/{created['registration']['id']}/payments", json=paid)
-        await house.public.post(f"{page_path}/money-back", data={"key": strong_key()})
-        assert "You get back" not in sums(await read(house, page_path))
-        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        page = await read(house, page_path)
+        await platform.organizer.post(
+            f"/v1/registrations/{created['registration']['id']}/payments", json=paid
+        )
+        await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+        assert "You get back" not in sums(await fetch_html(platform, page_path))
+        assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        page = await fetch_html(platform, page_path)
         assert ("Choose another date" in page, "Get €25 back" in page) == (True, True)
         assert "yet to decide" not in page
         for _ in range(2):
             assert (
-                await house.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+                await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
             ).is_redirect
-        page = await read(house, page_path)
+        page = await fetch_html(platform, page_path)
         assert sums(page)["You get back"] == "€25.00"
         assert ("Which account should it go to?" in page, "/money-back" in page) == (True, False)
 
 
 async def test_claimed_refund_of_an_online_payment_is_sent_automatically():
-    async with a_shop(**TIMES) as (house, provider, event):
-        await a_series(house, event=event)
-        _, link = await bought(house, event)
-        payment = await begun(house, link)
+    async with online_shop(**TIMES) as (platform, provider, event):
+        await create_weekly_series(platform, event=event)
+        _, link = await create_held_order(platform, event)
+        payment = await start_online_payment(platform, link)
         assert provider.pay(payment["id"])
-        await noticed(house, payment["id"])
+        await send_payment_webhook(platform, payment["id"])
 
         async def shows(label):
-            return label in sums(await read(house, f"/r/{link}"))
+            return label in sums(await fetch_html(platform, f"/r/{link}"))
 
         await eventually(lambda: shows("Paid"))
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
-        assert (await house.public.post(f"/r/{link}/money-back", data={"key": strong_key()})).is_redirect
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        assert (await platform.public.post(f"/r/{link}/money-back", data={"key": strong_key()})).is_redirect
         await eventually(lambda: shows("Refunded"))
 
 
 async def test_attendee_cannot_claim_a_refund_for_a_cancelled_standalone_event():
-    async with a_house() as house:
-        event = await house.open_event(**TIMES, **PRICED)
-        created = (await house.register(event, person("Ada", payment="at_door"))).json()
+    async with running_platform() as platform:
+        event = await platform.open_event(**TIMES, **PRICED)
+        created = (await platform.register(event, person("Ada", payment="at_door"))).json()
         page_path, path = (
             f"/r/{created['link']}",
             f"/v1/registrations/{created['registration']['id']}/payments",
         )
-        await house.organizer.post(path, json={"amount_minor": 2500})
-        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
-        await house.public.post(f"{page_path}/money-back", data={"key": strong_key()})
-        assert "yet to decide" in await read(house, page_path)
+        await platform.organizer.post(path, json={"amount_minor": 2500})
+        assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+        assert "yet to decide" in await fetch_html(platform, page_path)
 
 
 async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored():
-    async with a_house() as house:
-        series, sale = await a_sale(house)
-        assert ">All dates<" in await read(house, f"/e/{sale}")
-        card, events = await a_card(house, sale), [item["event"] for item in await dates(house, series)]
-        links = [(await visit(house, card, item)).json()["link"] for item in events[:2]]
-        page = await read(house, f"/r/{links[0]}")
+    async with running_platform() as platform:
+        series, sale = await create_pass_sale(platform)
+        assert ">All dates<" in await fetch_html(platform, f"/e/{sale}")
+        card, events = (
+            await buy_pass(platform, sale),
+            [item["event"] for item in await dates(platform, series)],
+        )
+        links = [(await visit(platform, card, item)).json()["link"] for item in events[:2]]
+        page = await fetch_html(platform, f"/r/{links[0]}")
         assert (f"/r/{card}?" in page, "is back on your pass" in page) == (True, False)
-        assert (await act(house, links[0], "cancel")).is_success
-        assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
+        assert (await post_as_holder(platform, links[0], "cancel")).is_success
+        assert (await platform.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
 
         async def are_back():
-            return all(["is back on your pass" in await read(house, f"/r/{item}") for item in links])
+            return all(["is back on your pass" in await fetch_html(platform, f"/r/{item}") for item in links])
 
         await eventually(are_back)
-        assert "Cancel it" not in await read(house, f"/r/{links[1]}")
+        assert "Cancel it" not in await fetch_html(platform, f"/r/{links[1]}")
 
 
 async def test_rebooked_registration_records_the_date_it_replaces():
-    async with a_house() as house:
-        _, events = await single_dates(house, changeable_until=24)
-        link = (await house.register(events[0], person("Ada", payment="at_door"))).json()["link"]
+    async with running_platform() as platform:
+        _, events = await single_dates(platform, changeable_until=24)
+        link = (await platform.register(events[0], person("Ada", payment="at_door"))).json()["link"]
         for event, before in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
-            link = (await take(house, link, event)).headers["location"].split("/r/")[1].partition("?")[0]
-            created = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+            link = (
+                (await submit_date_change(platform, link, event))
+                .headers["location"]
+                .split("/r/")[1]
+                .partition("?")[0]
+            )
+            created = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
             contact = await decrypt_contact(
-                house.service.base.ports.vault, await house.ledger.registration(created["id"])
+                platform.service.base.ports.vault, await platform.ledger.registration(created["id"])
             )
             assert contact.instead_of == DateBefore(before, booked=False)
 
 
 async def test_cancelled_held_date_links_to_the_payment_for_the_other_dates():
-    async with a_shop() as (house, _, _):
-        series = await a_series(house, event=await house.open_event(slug="clay", **TIMES, **ONLINE))
-        events = [item["event"] for item in await dates(house, series)][:3]
-        links = [item["link"] for item in (await book(house, booking(events))).json()["dates"]]
-        assert (await act(house, links[0], "cancel")).is_success
-        page = await read(house, f"/r/{links[0]}")
+    async with online_shop() as (platform, _, _):
+        series = await create_weekly_series(
+            platform, event=await platform.open_event(slug="clay", **TIMES, **ONLINE)
+        )
+        events = [item["event"] for item in await dates(platform, series)][:3]
+        links = [item["link"] for item in (await book(platform, booking(events))).json()["dates"]]
+        assert (await post_as_holder(platform, links[0], "cancel")).is_success
+        page = await fetch_html(platform, f"/r/{links[0]}")
         assert (f"/r/{links[1]}/pay" in page, "now for 2 dates" in page) == (True, True)
 
 
 async def test_check_in_for_the_wrong_date_reports_the_tickets_date():
     """All dates have the same title."""
-    async with a_house() as house:
-        _, events = await single_dates(house)
-        created = (await house.register(events[1], person("Ada", payment="at_door"))).json()
+    async with running_platform() as platform:
+        _, events = await single_dates(platform)
+        created = (await platform.register(events[1], person("Ada", payment="at_door"))).json()
         scan = {"scan_id": "a", "ticket": created["registration"]["seats"][0]["ticket"]}
-        refused = await house.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
+        refused = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
         assert refused.json()["other_event"]["starts_at"] == "2031-03-25T19:00"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import Wanted
@@ -13,12 +13,12 @@ ADA = {"email": " Ada@Example.org"}
 
 
 async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
-    async with a_house() as house:
-        event = await house.open_event()
-        created = (await house.register(event, person("Ada"))).json()
-        assert f'href="/tickets/{event}' in (await house.public.get(f"/e/{event}")).text
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        created = (await platform.register(event, person("Ada"))).json()
+        assert f'href="/tickets/{event}' in (await platform.public.get(f"/e/{event}")).text
         responses = [
-            await house.public.post(f"/tickets/{event}", data={"email": email})
+            await platform.public.post(f"/tickets/{event}", data={"email": email})
             for email in ("ada@example.org", "nobody@example.org", "ADA@example.org")
         ]
         assert (
@@ -30,28 +30,28 @@ async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
             )
             == 1
         )
-        text = (await house.public.get(responses[0].headers["location"])).text
+        text = (await platform.public.get(responses[0].headers["location"])).text
         assert "If there are tickets for this address, an e-mail is on its way." in text
-        actions = await house.notification_settings.actions(0, 10)
+        actions = await platform.notification_settings.actions(0, 10)
         assert len(actions) == 2  # asking again at once does nothing
-        ada = (await house.ledger.registration(created["registration"]["id"])).person
+        ada = (await platform.ledger.registration(created["registration"]["id"])).person
         assert actions[0].addresses == (ada,)
         assert (actions[0].kind, actions[0].wanted) == (AdminActionKind.TICKETS, Wanted(event=event))
 
 
 async def test_api_resends_tickets_and_returns_404_for_an_unknown_event():
-    async with a_house() as house:
-        event = await house.open_event()
-        response = await house.public.post(f"/v1/events/{event}/tickets", json=ADA)
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        response = await platform.public.post(f"/v1/events/{event}/tickets", json=ADA)
         assert (response.status_code, response.content) == (204, b"")
-        assert len(await house.notification_settings.actions(0, 10)) == 1
-        assert (await house.public.post("/v1/events/evt_x/tickets", json=ADA)).status_code == 404
+        assert len(await platform.notification_settings.actions(0, 10)) == 1
+        assert (await platform.public.post("/v1/events/evt_x/tickets", json=ADA)).status_code == 404
 
 
 async def test_invalid_address_is_redisplayed_with_an_error():
-    async with a_house() as house:
-        event = await house.open_event()
-        page = await house.public.post(f"/tickets/{event}", data={"email": "ada"})
+    async with running_platform() as platform:
+        event = await platform.open_event()
+        page = await platform.public.post(f"/tickets/{event}", data={"email": "ada"})
         assert page.status_code == 422
         assert re.search(r'id="email-error">\S', page.text)
         assert 'value="ada"' in page.text
@@ -60,13 +60,15 @@ async def test_invalid_address_is_redisplayed_with_an_error():
 async def test_distinct_addresses_are_rate_limited_per_client_and_event(monkeypatch):
     monkeypatch.setattr(limits, "TICKETS_ASKED_S", 600)
     monkeypatch.setattr(limits, "TICKETS_ASKED_MAX", 10)
-    async with a_house() as house:
-        event = await house.open_event()
+    async with running_platform() as platform:
+        event = await platform.open_event()
         responses = [
-            await house.public.post(f"/tickets/{event}", data={"email": f"a{number}@example.org"})
+            await platform.public.post(f"/tickets/{event}", data={"email": f"a{number}@example.org"})
             for number in range(limits.TICKETS_ASKED_MAX + 1)
         ]
         assert [response.status_code for response in responses] == [303] * limits.TICKETS_ASKED_MAX + [429]
         assert int(responses[-1].headers["retry-after"]) > 0
-        for event_id, email in ((event, "a1@example.org"), (await house.open_event(), "a10@example.org")):
-            assert (await house.public.post(f"/tickets/{event_id}", data={"email": email})).status_code == 303
+        for event_id, email in ((event, "a1@example.org"), (await platform.open_event(), "a10@example.org")):
+            assert (
+                await platform.public.post(f"/tickets/{event_id}", data={"email": email})
+            ).status_code == 303

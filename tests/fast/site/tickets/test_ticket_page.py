@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.house import a_house, person, quick
+from tests.support.platform import person, quick, running_platform
 from tests.support.site.event_times import times
 
 IPHONE = "Mozilla/5.0 (iPhone; CPU iPhone OS 18_0 like Mac OS X) Safari/604.1"
@@ -16,29 +16,29 @@ ANDROID = "Mozilla/5.0 (Linux; Android 15; Pixel 9) Chrome/131.0 Mobile Safari/5
 @pytest.mark.parametrize(("begins_h", "first"), [(72, False), (5, True), (-3, True)])
 async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(begins_h, first):
     """There is no redirect with `all=1`, or if a status message must be shown."""
-    async with a_house() as house:
-        event = await house.open_event(**times(begins_h))
-        link = (await house.register(event, person("Ada", 2))).json()["link"]
-        response = await house.public.get(f"/r/{link}?lang=de")
+    async with running_platform() as platform:
+        event = await platform.open_event(**times(begins_h))
+        link = (await platform.register(event, person("Ada", 2))).json()["link"]
+        response = await platform.public.get(f"/r/{link}?lang=de")
         location = response.headers.get("location", "")
         assert location == (f"/r/{link}/tickets?lang=de" if first else "")
-        page = (await house.public.get(f"/r/{link}/tickets?lang=de")).text
+        page = (await platform.public.get(f"/r/{link}/tickets?lang=de")).text
         assert f"/r/{link}?lang=de&amp;all=1" in page
         for query in ("all=1", "done=register"):
-            assert (await house.public.get(f"/r/{link}?lang=de&{query}")).status_code == 200
+            assert (await platform.public.get(f"/r/{link}?lang=de&{query}")).status_code == 200
 
 
 async def test_ticket_pages_of_a_cancelled_registration_redirect_to_the_order():
-    async with a_house() as house:
-        link = (await house.register(await house.open_event(**times(3)))).json()["link"]
-        await house.public.post(f"/v1/registrations/{link}/cancel")
-        assert (await house.public.get(f"/r/{link}")).status_code == 200
+    async with running_platform() as platform:
+        link = (await platform.register(await platform.open_event(**times(3)))).json()["link"]
+        await platform.public.post(f"/v1/registrations/{link}/cancel")
+        assert (await platform.public.get(f"/r/{link}")).status_code == 200
         for name in ("tickets", "wallet"):
-            response = await house.public.get(f"/r/{link}/{name}?lang=en")
+            response = await platform.public.get(f"/r/{link}/{name}?lang=en")
             assert response.headers["location"] == f"/r/{link}?lang=en&all=1"
 
 
-class Passes:
+class FakeWalletPasses:
     """A stub pass generator for both Apple Wallet and Google Wallet."""
 
     def write(self, content):
@@ -49,12 +49,14 @@ class Passes:
 
 
 async def test_phone_is_offered_its_own_wallet_and_other_devices_both():
-    async with a_house(quick(apple_passes=Passes(), google_passes=Passes())) as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        single_link, double_link = [(await house.register(event, person(name, count))).json()["link"]
+    async with running_platform(
+        quick(apple_passes=FakeWalletPasses(), google_passes=FakeWalletPasses())
+    ) as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
+        single_link, double_link = [(await platform.register(event, person(name, count))).json()["link"]
                     for name, count in (("Ada", 1), ("Bob", 2))]  # fmt: skip
         for user_agent, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
-            phone = house.client(**{"user-agent": user_agent})
+            phone = platform.client(**{"user-agent": user_agent})
             assert (f"/r/{single_link}/wallet?" in (await phone.get(f"/r/{single_link}")).text) is bool(
                 expected
             )
@@ -82,13 +84,13 @@ async def test_day_ticket_shows_only_the_day_it_is_valid_for():
         "check_in_lists": days,
         "pools": [{"key": "main", "capacity": 9}],
     }
-    async with a_house() as house:
-        event = await house.open_event(**conference)
+    async with running_platform() as platform:
+        event = await platform.open_event(**conference)
 
         async def date_badges(*tickets):
             body = person("Ada") | {"seats": [{"category": ticket_type} for ticket_type in tickets]}
-            link = (await house.register(event, body)).json()["link"]
-            page = (await house.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
+            link = (await platform.register(event, body)).json()["link"]
+            page = (await platform.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
             return re.findall(r'<time class="badge plain"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
 
         monday, tuesday = ("2031-06-09", "Mon 9 Jun 2031"), ("2031-06-10", "Tue 10 Jun 2031")

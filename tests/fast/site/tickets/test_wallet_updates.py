@@ -11,9 +11,9 @@ from dataclasses import replace
 import pytest
 
 from tests.support.conformance.certificates import Authority
-from tests.support.house import a_house, person, quick
 from tests.support.payments.shop import eventually
-from tests.support.site.wallet_makers import apple, google
+from tests.support.platform import person, quick, running_platform
+from tests.support.site.wallet_servers import apple_push_server, google_wallet_server
 from tests.support.site.wallet_settings import configured, wallet_files
 from tests.support.slots import MUSEUM, visit
 from veltrix.app import service_settings
@@ -21,7 +21,7 @@ from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.wallets.google import SAVE_URL
 from veltrix.wallets.pass_content import WalletPassContent
 
-PUSH = "a1b2c3"
+PUSH_TOKEN = "a1b2c3"
 
 
 def pass_in(response):
@@ -37,7 +37,7 @@ def files(tmp_path_factory):
 
 
 @pytest.fixture
-def updating(files, tmp_path, monkeypatch):
+def updating_settings(files, tmp_path, monkeypatch):
     """Return a factory for settings with pass updates enabled."""
     for cached in (service_settings._pushes, service_settings._objects):
         cached.cache_clear()
@@ -61,43 +61,43 @@ def updating(files, tmp_path, monkeypatch):
     return settings
 
 
-async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_path):
+async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settings, tmp_path):
     """The phone registers, gets a push, lists the changed passes and fetches one.
 
     Cancelling voids the pass.
     """
     server = Authority(tmp_path).issue("server")
     dead_tokens = {"dead"}
-    async with apple(*server, files / "authority.pem", dead_tokens) as (push_url, pushes):
-        settings = updating(push_url, "http://127.0.0.1:9")
-        async with a_house(settings) as house:
-            event = await house.open_event()
-            created = (await house.register(event, person("Ada"))).json()
-            first = pass_in(await house.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
+    async with apple_push_server(*server, files / "authority.pem", dead_tokens) as (push_url, pushes):
+        settings = updating_settings(push_url, "http://127.0.0.1:9")
+        async with running_platform(settings) as platform:
+            event = await platform.open_event()
+            created = (await platform.register(event, person("Ada"))).json()
+            first = pass_in(await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
             service = first["webServiceURL"].removeprefix("http://house") + "/v1"
             serial, type_ = first["serialNumber"], first["passTypeIdentifier"]
-            phone = house.client(authorization=f"ApplePass {first['authenticationToken']}")
-            stranger = house.client(authorization="ApplePass guessed")
+            phone = platform.client(authorization=f"ApplePass {first['authenticationToken']}")
+            stranger = platform.client(authorization="ApplePass guessed")
             path = f"{service}/devices/phone-1/registrations/{type_}"
             for client, status in ((stranger, 401), (phone, 201), (phone, 200)):
-                response = await client.post(f"{path}/{serial}", json={"pushToken": PUSH})
+                response = await client.post(f"{path}/{serial}", json={"pushToken": PUSH_TOKEN})
                 assert response.status_code == status, response.text
             dead = f"{service}/devices/phone-2/registrations/{type_}/{serial}"
             assert (await phone.post(dead, json={"pushToken": "dead"})).status_code == 201
             assert (await phone.get(f"{path}?passesUpdatedSince=0")).status_code == 204
 
             change = {"title": "New name", "venue": "Quay", "change_note": "A pipe burst."}
-            await house.organizer.patch(f"/v1/events/{event}", json=change)
+            await platform.organizer.patch(f"/v1/events/{event}", json=change)
 
             async def both_phones_notified():
                 return len(pushes) == 2
 
             await eventually(both_phones_notified)
-            assert {push_token for push_token, *_ in pushes} == {PUSH, "dead"}
+            assert {push_token for push_token, *_ in pushes} == {PUSH_TOKEN, "dead"}
             assert pushes[0][1:] == (type_, b"{}")
-            changed = (await house.public.get(f"{path}?passesUpdatedSince=0")).json()
+            changed = (await platform.public.get(f"{path}?passesUpdatedSince=0")).json()
             assert changed["serialNumbers"] == [serial]
-            again = await house.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
+            again = await platform.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
             assert again.status_code == 204
             latest = await phone.get(f"{service}/passes/{type_}/{serial}")
             assert pass_in(latest)["eventTicket"]["primaryFields"][0]["value"] == "New name"
@@ -113,7 +113,7 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
             assert fresh.status_code == 304
             assert (await stranger.get(f"{service}/passes/{type_}/{serial}")).status_code == 401
 
-            await house.public.post(f"/v1/registrations/{created['link']}/cancel")
+            await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
 
             async def live_phone_notified_again():
                 return len(pushes) == 3  # the dead token gets no second push
@@ -125,34 +125,39 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
             assert (await phone.get(path)).status_code == 204
 
 
-async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating):
+async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_settings):
     """The pass is uploaded to Google first, so the link only references it and stays short."""
     key = json.loads((files / "account.json").read_text())["private_key"].encode()
-    async with google(key) as (url, google_server), a_house(updating("http://127.0.0.1:9", url)) as house:
-        event = await house.open_event(title="W" * 200, venue="W" * 200)
-        created = (await house.register(event, person("A" * 60))).json()
+    async with (
+        google_wallet_server(key) as (url, google_server),
+        running_platform(updating_settings("http://127.0.0.1:9", url)) as platform,
+    ):
+        event = await platform.open_event(title="W" * 200, venue="W" * 200)
+        created = (await platform.register(event, person("A" * 60))).json()
         path = f"/r/{created['link']}/google-wallet/1?lang=en"
-        location = (await house.public.get(path)).headers["location"]
+        location = (await platform.public.get(path)).headers["location"]
         assert len(location) < 1_200
-        ticket_class, ticket = google_server.kept.values()
+        ticket_class, ticket = google_server.objects.values()
         assert ticket_class["eventName"]["defaultValue"]["value"] == "W" * 200
         assert (ticket["classId"], ticket["state"]) == (ticket_class["id"], "ACTIVE")
-        await house.organizer.patch(f"/v1/events/{event}", json={"title": "New name"})
+        await platform.organizer.patch(f"/v1/events/{event}", json={"title": "New name"})
 
         async def renamed():
-            return google_server.kept[ticket_class["id"]]["eventName"]["defaultValue"]["value"] == "New name"
+            return (
+                google_server.objects[ticket_class["id"]]["eventName"]["defaultValue"]["value"] == "New name"
+            )
 
         await eventually(renamed)
-        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
+        await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
 
         async def void():
-            return google_server.kept[ticket["id"]]["state"] == "INACTIVE"
+            return google_server.objects[ticket["id"]]["state"] == "INACTIVE"
 
         await eventually(void)
-        assert "barcode" not in google_server.kept[ticket["id"]]
-        google_server.away = True
-        other = (await house.register(event, person("Bob"))).json()["link"]
-        location = (await house.public.get(f"/r/{other}/google-wallet/2")).headers["location"]
+        assert "barcode" not in google_server.objects[ticket["id"]]
+        google_server.is_down = True
+        other = (await platform.register(event, person("Bob"))).json()["link"]
+        location = (await platform.public.get(f"/r/{other}/google-wallet/2")).headers["location"]
         token = location.removeprefix(SAVE_URL)
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "the fallback link with the whole pass must fit"
 
@@ -160,12 +165,12 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating)
 async def test_passes_have_no_web_service_when_updates_are_disabled(files):
     wallet_settings = configured(files)
     assert (wallet_settings.pass_pushes, wallet_settings.pass_objects) == (None, None)
-    async with a_house(quick(apple_passes=wallet_settings.apple_passes)) as house:
-        link = (await house.register(await house.open_event())).json()["link"]
-        wallet_pass = pass_in(await house.public.get(f"/r/{link}/apple-wallet/1"))
+    async with running_platform(quick(apple_passes=wallet_settings.apple_passes)) as platform:
+        link = (await platform.register(await platform.open_event())).json()["link"]
+        wallet_pass = pass_in(await platform.public.get(f"/r/{link}/apple-wallet/1"))
         assert "webServiceURL" not in wallet_pass
         serial, type_ = wallet_pass["serialNumber"], wallet_pass["passTypeIdentifier"]
-        assert (await house.public.get(f"/wallet/en/v1/passes/{type_}/{serial}")).status_code == 404
+        assert (await platform.public.get(f"/wallet/en/v1/passes/{type_}/{serial}")).status_code == 404
 
 
 def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
@@ -182,19 +187,22 @@ def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
     assert payload["eventTicketObjects"][0]["ticketHolderName"].startswith("ÜÜÜ")
 
 
-async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating):
+async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_settings):
     """Google takes the time from the pass's class, also after the event has moved."""
     key = json.loads((files / "account.json").read_text())["private_key"].encode()
-    async with google(key) as (url, google_server), a_house(updating("http://127.0.0.1:9", url)) as house:
-        event = await house.open_event(**MUSEUM)
+    async with (
+        google_wallet_server(key) as (url, google_server),
+        running_platform(updating_settings("http://127.0.0.1:9", url)) as platform,
+    ):
+        event = await platform.open_event(**MUSEUM)
         for seat, name in enumerate(("Ada", "Bob"), 1):
-            link = (await house.register(event, visit(name, f"entry/{seat}"))).json()["link"]
-            await house.public.get(f"/r/{link}/google-wallet/{seat}")
+            link = (await platform.register(event, visit(name, f"entry/{seat}"))).json()["link"]
+            await platform.public.get(f"/r/{link}/google-wallet/{seat}")
 
         def starts():
             classes = (
-                google_server.kept[ticket["classId"]]
-                for ticket in google_server.kept.values()
+                google_server.objects[ticket["classId"]]
+                for ticket in google_server.objects.values()
                 if "classId" in ticket
             )
             return [ticket_class["dateTime"]["start"][11:16] for ticket_class in classes]
@@ -204,6 +212,6 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating):
 
         assert starts() == ["19:00", "19:30"]
         path, later = f"/v1/events/{event}/reschedule", {"starts_at": "2031-10-04T20:00"}
-        assert (await house.organizer.get(f"{path}-impact", params=later)).json()["wallet_passes"] == 2
-        await house.organizer.post(path, json=later)
+        assert (await platform.organizer.get(f"{path}-impact", params=later)).json()["wallet_passes"] == 2
+        await platform.organizer.post(path, json=later)
         await eventually(have_moved)

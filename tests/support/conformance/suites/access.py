@@ -20,46 +20,51 @@ async def test_added_api_key_is_found_with_all_fields(access: Subject[Access]):
         ApiKey("c", "org_1", frozenset(Scope), "hash-c", 3, "büro"),
     ]
     for key in keys:
-        await access.it.add(key)
-    assert [await access.it.find(key.id) for key in keys] == keys
-    assert await access.it.find("none") is None
+        await access.adapter.add(key)
+    assert [await access.adapter.find(key.id) for key in keys] == keys
+    assert await access.adapter.find("none") is None
 
 
 async def test_duplicate_api_key_id_is_rejected(access: Subject[Access]):
-    await access.it.add(api_key("a"))
+    await access.adapter.add(api_key("a"))
     with pytest.raises(Rejected):
-        await access.it.add(api_key("a", "org_2"))
-    stored = await access.it.find("a")
+        await access.adapter.add(api_key("a", "org_2"))
+    stored = await access.adapter.find("a")
     assert stored is not None and stored.organizer == "org_1"
 
 
 async def test_api_keys_are_listed_by_organizer_and_creation_time(access: Subject[Access]):
     for key in (api_key("d", "org_2", 1), api_key("c", "org_1", 5), api_key("b", "org_1", 2)):
-        await access.it.add(key)
-    assert [key.id for key in await access.it.keys()] == ["b", "c", "d"]
+        await access.adapter.add(key)
+    assert [key.id for key in await access.adapter.keys()] == ["b", "c", "d"]
 
 
 async def test_revoked_api_key_is_not_found(access: Subject[Access]):
-    await access.it.add(api_key("a"))
-    await access.it.add(api_key("b"))
-    assert await access.it.revoke("a")
-    assert not await access.it.revoke("a")
-    assert await access.it.find("a") is None
-    assert [key.id for key in await access.it.keys()] == ["b"]
+    await access.adapter.add(api_key("a"))
+    await access.adapter.add(api_key("b"))
+    assert await access.adapter.revoke("a")
+    assert not await access.adapter.revoke("a")
+    assert await access.adapter.find("a") is None
+    assert [key.id for key in await access.adapter.keys()] == ["b"]
 
 
 async def test_closed_api_key_store_raises_unavailable(access: Subject[Access]):
-    await access.it.close()
-    await access.it.close()
-    for call in (access.it.add(api_key("a")), access.it.find("a"), access.it.keys(), access.it.revoke("a")):
+    await access.adapter.close()
+    await access.adapter.close()
+    for call in (
+        access.adapter.add(api_key("a")),
+        access.adapter.find("a"),
+        access.adapter.keys(),
+        access.adapter.revoke("a"),
+    ):
         with pytest.raises(Unavailable):
             await call
 
 
 async def test_api_keys_and_revocations_survive_reopening(lasting_access: Subject[Access]):
-    await lasting_access.it.add(api_key("a"))
-    await lasting_access.it.add(api_key("b"))
-    await lasting_access.it.revoke("a")
+    await lasting_access.adapter.add(api_key("a"))
+    await lasting_access.adapter.add(api_key("b"))
+    await lasting_access.adapter.revoke("a")
     access = await lasting_access.reopen()
     assert await access.keys() == [api_key("b")]
 
@@ -68,6 +73,6 @@ async def test_api_key_changes_by_another_process_are_visible_immediately(lastin
     """The command line adds and revokes keys while the platform runs."""
     other_instance = await lasting_access.another()
     await other_instance.add(api_key("a"))
-    assert await lasting_access.it.find("a") == api_key("a")
+    assert await lasting_access.adapter.find("a") == api_key("a")
     await other_instance.revoke("a")
-    assert await lasting_access.it.find("a") is None
+    assert await lasting_access.adapter.find("a") is None

@@ -41,8 +41,8 @@ from veltrix.ports.log import Record
 from veltrix.processing.processor import Processor
 from veltrix.processing.relay import Relay
 
-REAL = [name for name in LEDGERS if name != "simulated"]
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
+REAL_LEDGERS = [name for name in LEDGERS if name != "simulated"]
+NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 Opener = Callable[..., Awaitable[WholeLedger]]
 
 
@@ -55,7 +55,7 @@ anything = st.one_of(
 )
 
 
-class Scene:
+class SampleLog:
     """The log of a small event, and valid commands of every kind about it."""
 
     def __init__(self, rules: int) -> None:
@@ -93,7 +93,7 @@ class Scene:
         now_ms = self.partition.now_ms
         return Envelope(command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, "f")
 
-    def last(self) -> list[bytes]:
+    def final_records(self) -> list[bytes]:
         """Return records that create another event and register for it, which must always succeed."""
         created = self.envelope(ask.CreateEvent(event_spec(slug="afterwards"), "key_hash"), "created")
         event = entity_id(EVENT, self.partition.now_ms, 0, created.id)
@@ -119,13 +119,16 @@ def paths_of(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]
 def with_all(value: Any, kinds: type, new: Any) -> Any:
     """Replace every value of type `kinds` in a command, except under `PRESERVED_KEYS`."""
     if isinstance(value, dict):
-        return {key: child if key in KEPT else with_all(child, kinds, new) for key, child in value.items()}
+        return {
+            key: child if key in PRESERVED_KEYS else with_all(child, kinds, new)
+            for key, child in value.items()
+        }
     if isinstance(value, list):
         return [with_all(child, kinds, new) for child in value]
     return new if type(value) is kinds else value
 
 
-KEPT = frozenset(
+PRESERVED_KEYS = frozenset(
     ("v", "kind", "id", "organizer", "event", "actor", "registration", "spec", "sealed", "source", "payment")
 )
 
@@ -140,23 +143,23 @@ def with_value(value: Any, path: Sequence[Any], new: Any) -> Any:
     return changed
 
 
-class Committed(NullMetrics):
+class CommitWatcher(NullMetrics):
     """Signals the commit after which `count` records are decided."""
 
     def __init__(self, count: int) -> None:
         super().__init__()
-        self.left = count
+        self.remaining = count
         self.all = asyncio.Event()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
-        self.left -= size
-        if not self.left:
+        self.remaining -= size
+        if not self.remaining:
             self.all.set()
 
 
 async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes]) -> None:
     """Process the records, and assert that all are decided and published and that a replay agrees."""
-    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), Committed(len(values))
+    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), CommitWatcher(len(values))
     for value in values:
         await log.append(0, Record(value))
     grant = await coordinator.acquire("partition/0")
@@ -180,11 +183,11 @@ async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes
     assert [row async for row in ledger.rows()] == await replay.rows()
 
 
-@pytest.fixture(scope="module", params=REAL)
+@pytest.fixture(scope="module", params=REAL_LEDGERS)
 def open_ledger(request) -> Opener:
     """Return a function that opens the ledger under test."""
     entry = LEDGERS[request.param]
-    return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
+    return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -200,7 +203,7 @@ def short_reads() -> Iterator[None]:
 def test_records_with_arbitrary_field_values_are_decided(
     open_ledger: Opener, rules: int, data: st.DataObject
 ):
-    scene = Scene(rules)
+    scene = SampleLog(rules)
     values = scene.values
     for number in range(data.draw(st.integers(1, 4))):
         command = scene.command(data.draw(st.sampled_from(sorted(KINDS))), number)
@@ -208,7 +211,7 @@ def test_records_with_arbitrary_field_values_are_decided(
             path = data.draw(st.sampled_from(list(paths_of(command))))
             command = with_value(command, path, data.draw(anything))
         values.append(json.dumps(command).encode())
-    values += scene.last()
+    values += scene.final_records()
 
     async def check(directory: Path) -> None:
         clock = ManualClock()
@@ -234,7 +237,7 @@ async def test_extreme_values_in_all_fields_are_decided(
     open_ledger: Opener, tmp_path: Path, rules: int, kinds: type, values: tuple[Any, ...]
 ):
     """An extreme value may move log time, so a `CorrectTime` command follows, as the ticker would send it."""
-    scene = Scene(rules)
+    scene = SampleLog(rules)
     records = scene.values
     for number, value in enumerate(values):
         for kind in sorted(KINDS.keys() - {"adopt_rules"}):
@@ -243,7 +246,7 @@ async def test_extreme_values_in_all_fields_are_decided(
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
         correction = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
-        await decide(ledger, clock, [*records, correction, *scene.last()])
+        await decide(ledger, clock, [*records, correction, *scene.final_records()])
         decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
         assert decision is not None
         assert decision.outcome is Outcome.ACCEPTED, decision.detail
@@ -252,7 +255,7 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 
 async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
-    clock, values = ManualClock(), Scene(1).values
+    clock, values = ManualClock(), SampleLog(1).values
     log = MemoryLog(clock=clock)
     for value in values:
         await log.append(0, Record(value))
@@ -293,12 +296,12 @@ async def test_oversized_person_id_does_not_halt_the_partition(
     open_ledger: Opener, tmp_path: Path, rules: int
 ):
     """PostgreSQL cannot index 6,000 letters. The newest rules refuse them; older ones may quarantine."""
-    scene = Scene(rules)
+    scene = SampleLog(rules)
     record = json.dumps(with_value(scene.command("register"), ("body", "person"), letters(6_000))).encode()
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        await decide(ledger, clock, [*scene.values, record, *scene.last()])
+        await decide(ledger, clock, [*scene.values, record, *scene.final_records()])
         decision, _ = await ledger.decision(command_id(["register/0"])) or (None, None)
         assert decision is not None
         if rules == NEWEST_RULES:

@@ -18,99 +18,101 @@ from veltrix.ports.ledger import Term
 
 
 async def test_free_resource_is_granted_immediately(coordinator: Subject[Coordinator]):
-    grant = await coordinator.it.acquire("partition/3")
-    assert (grant.resource, grant.owner) == ("partition/3", coordinator.it.member)
+    grant = await coordinator.adapter.acquire("partition/3")
+    assert (grant.resource, grant.owner) == ("partition/3", coordinator.adapter.member)
     assert not grant.lost.is_set()
-    assert (await coordinator.another()).member != coordinator.it.member
+    assert (await coordinator.another()).member != coordinator.adapter.member
 
 
 async def test_members_of_this_release_report_the_newest_rules_version(coordinator: Subject[Coordinator]):
     await coordinator.another()
-    assert await coordinator.it.rules_known() == NEWEST_RULES
+    assert await coordinator.adapter.rules_known() == NEWEST_RULES
 
 
 async def test_terms_increase_across_all_resources(coordinator: Subject[Coordinator]):
     terms = []
     for number in range(6):
-        grant = await coordinator.it.acquire(f"partition/{number % 3}")
+        grant = await coordinator.adapter.acquire(f"partition/{number % 3}")
         terms.append(grant.term)
-        await coordinator.it.release(grant)
-    grants = await asyncio.gather(*(coordinator.it.acquire(f"partition/{number}") for number in range(5)))
+        await coordinator.adapter.release(grant)
+    grants = await asyncio.gather(
+        *(coordinator.adapter.acquire(f"partition/{number}") for number in range(5))
+    )
     terms += sorted(grant.term for grant in grants)
     assert terms == sorted(set(terms))
 
 
 async def test_waiters_acquire_a_released_resource_in_order(coordinator: Subject[Coordinator]):
-    first = await coordinator.it.acquire("ticker")
-    waiting = [asyncio.create_task(coordinator.it.acquire("ticker")) for _ in range(2)]
+    first = await coordinator.adapter.acquire("ticker")
+    waiting = [asyncio.create_task(coordinator.adapter.acquire("ticker")) for _ in range(2)]
     await asyncio.sleep(0)
     assert not any(task.done() for task in waiting)
-    await coordinator.it.release(first)
+    await coordinator.adapter.release(first)
     assert first.lost.is_set()
     second = await waiting[0]
     assert second.term > first.term
-    await coordinator.it.release(first)  # a second release must not affect the new owner
+    await coordinator.adapter.release(first)  # a second release must not affect the new owner
     await asyncio.sleep(0)
     assert not waiting[1].done()
     assert not second.lost.is_set()
-    await coordinator.it.release(second)
+    await coordinator.adapter.release(second)
     assert (await waiting[1]).term > second.term
 
 
 async def test_cancelled_waiter_does_not_block_other_waiters(coordinator: Subject[Coordinator]):
-    first = await coordinator.it.acquire("ticker")
-    waiting = [asyncio.create_task(coordinator.it.acquire("ticker")) for _ in range(3)]
+    first = await coordinator.adapter.acquire("ticker")
+    waiting = [asyncio.create_task(coordinator.adapter.acquire("ticker")) for _ in range(3)]
     await asyncio.sleep(0)
     waiting[0].cancel()
-    await coordinator.it.release(first)
+    await coordinator.adapter.release(first)
     if not waiting[1].cancel():  # it got the grant before `release` returned
-        await coordinator.it.release(waiting[1].result())
+        await coordinator.adapter.release(waiting[1].result())
     grant = await waiting[2]
     assert not grant.lost.is_set()
 
 
 async def test_acquire_any_grants_the_first_free_resource(coordinator: Subject[Coordinator]):
     slots = [f"reply/{number}" for number in range(3)]
-    grants = [await coordinator.it.acquire_any(slots) for _ in slots]
+    grants = [await coordinator.adapter.acquire_any(slots) for _ in slots]
     assert [grant.resource for grant in grants] == slots
-    waiting = asyncio.create_task(coordinator.it.acquire_any(slots))
-    other = asyncio.create_task(coordinator.it.acquire_any(slots))
+    waiting = asyncio.create_task(coordinator.adapter.acquire_any(slots))
+    other = asyncio.create_task(coordinator.adapter.acquire_any(slots))
     await asyncio.sleep(0)
     assert not waiting.done()
-    await coordinator.it.release(grants[1])
+    await coordinator.adapter.release(grants[1])
     assert (await waiting).resource == "reply/1"
     other.cancel()
-    await coordinator.it.release(grants[2])
-    assert (await coordinator.it.acquire("reply/2")).term > grants[2].term
+    await coordinator.adapter.release(grants[2])
+    assert (await coordinator.adapter.acquire("reply/2")).term > grants[2].term
 
 
 async def test_term_that_was_never_granted_is_refused_or_exceeded(coordinator: Subject[Coordinator]):
     """An unknown higher term means that the coordinator's state was rolled back."""
-    grant = await coordinator.it.acquire("partition/0")
-    await coordinator.it.verify(grant.term)
+    grant = await coordinator.adapter.acquire("partition/0")
+    await coordinator.adapter.verify(grant.term)
     for number, term in enumerate((Term(grant.term.epoch, 2**60), Term(grant.term.epoch + 1, 1))):
         try:
-            await coordinator.it.verify(term)
+            await coordinator.adapter.verify(term)
         except TermsBehind:
             continue
-        assert (await coordinator.it.acquire(f"slot/{number}")).term > term
+        assert (await coordinator.adapter.acquire(f"slot/{number}")).term > term
 
 
 async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: Subject[Coordinator]):
-    grant = await coordinator.it.acquire("ticker")
-    waiting = asyncio.create_task(coordinator.it.acquire("ticker"))
+    grant = await coordinator.adapter.acquire("ticker")
+    waiting = asyncio.create_task(coordinator.adapter.acquire("ticker"))
     await asyncio.sleep(0)
-    await coordinator.it.close()
-    await coordinator.it.close()
+    await coordinator.adapter.close()
+    await coordinator.adapter.close()
     assert grant.lost.is_set()
     with pytest.raises(Unavailable):
         await waiting
     with pytest.raises(Unavailable):
-        await coordinator.it.acquire("partition/0")
+        await coordinator.adapter.acquire("partition/0")
 
 
 async def test_terms_increase_across_restarts(lasting_coordinator: Subject[Coordinator]):
-    terms = [(await lasting_coordinator.it.acquire(f"partition/{number}")).term for number in range(3)]
+    terms = [(await lasting_coordinator.adapter.acquire(f"partition/{number}")).term for number in range(3)]
     successor = await lasting_coordinator.another()
     terms.append((await successor.acquire("partition/3")).term)
     reopened = await lasting_coordinator.reopen()

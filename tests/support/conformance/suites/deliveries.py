@@ -13,7 +13,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.conformance.adapters import Subject, WholeNotices
-from tests.support.conformance.delivery_examples import FREE, LEASE_MS, hook, mail, plan, result
+from tests.support.conformance.delivery_examples import AMPLE_LIMITS, LEASE_MS, hook, mail, plan, result
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.kinds import NoticeKind
@@ -41,12 +41,14 @@ from veltrix.ports.notification.notices import (
 )
 
 
-async def claim(store: WholeNotices, now_ms: int = 1_000, allowed: ConcurrencyLimits = FREE) -> list[Claimed]:
+async def claim(
+    store: WholeNotices, now_ms: int = 1_000, allowed: ConcurrencyLimits = AMPLE_LIMITS
+) -> list[Claimed]:
     """Claim all notices that are due."""
     return await store.claim(now_ms, 100, LEASE_MS, allowed)
 
 
-async def ended(
+async def claim_and_finish(
     store: WholeNotices, status: NoticeStatus = NoticeStatus.ACCEPTED, now_ms: int = 1_000
 ) -> list[int]:
     """Claim all due notices, finish them with `status`, and return their sequence numbers."""
@@ -58,21 +60,21 @@ async def ended(
 async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
     deliveries: Subject[WholeNotices],
 ):
-    await plan(deliveries.it, mail(1))
-    (first,) = await claim(deliveries.it)
-    await deliveries.it.finish([result(first, NoticeStatus.PENDING, 1_030, 2_000, Sent.NOT_SENT)])
-    (second,) = await claim(deliveries.it, 2_000)
-    await deliveries.it.finish([result(second, NoticeStatus.PENDING, 2_010, 3_000)])
-    (third,) = await claim(deliveries.it, 3_000)
-    await deliveries.it.finish([result(third, NoticeStatus.ACCEPTED, 3_040, None, Sent.ACCEPTED)])
+    await plan(deliveries.adapter, mail(1))
+    (first,) = await claim(deliveries.adapter)
+    await deliveries.adapter.finish([result(first, NoticeStatus.PENDING, 1_030, 2_000, Sent.NOT_SENT)])
+    (second,) = await claim(deliveries.adapter, 2_000)
+    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, 2_010, 3_000)])
+    (third,) = await claim(deliveries.adapter, 3_000)
+    await deliveries.adapter.finish([result(third, NoticeStatus.ACCEPTED, 3_040, None, Sent.ACCEPTED)])
     assert [lease.attempt for lease in (first, second, third)] == [1, 2, 2]
-    rows = await deliveries.it.attempts(mail(1).id)
+    rows = await deliveries.adapter.attempts(mail(1).id)
     assert rows == [
         AttemptRow(1, 1_010, 1_030, "not_sent", 200, "said so", "hello"),
         AttemptRow(2, 3_020, 3_040, "accepted", 200, "said so", "hello"),
     ]
     assert rows[0].latency_ms == 20
-    (stored,) = await deliveries.it.search(Wanted(ids=(mail(1).id,)), None, 5)
+    (stored,) = await deliveries.adapter.search(Wanted(ids=(mail(1).id,)), None, 5)
     assert (stored.attempts, stored.status, stored.tried_ms) == (2, NoticeStatus.ACCEPTED, 3_040)
 
 
@@ -81,22 +83,22 @@ async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Su
         replace(mail(7), id=f"ntc_{name}", partition=MESSAGE_PARTITION, recipient=name) for name in "abc"
     ]
     action = AdminAction(AdminActionKind.MESSAGE, "org", 100, seq=1)
-    await deliveries.it.carry_out(action, Progress(), 100, [*people, people[0]])
-    await plan(deliveries.it, mail(1))
-    claimed = await deliveries.it.claim(1_000, 2, LEASE_MS, FREE)
-    await deliveries.it.finish([result(claimed[0], NoticeStatus.ACCEPTED)])
-    counted = await deliveries.it.statuses(MESSAGE_PARTITION, 7)
+    await deliveries.adapter.carry_out(action, Progress(), 100, [*people, people[0]])
+    await plan(deliveries.adapter, mail(1))
+    claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
+    await deliveries.adapter.finish([result(claimed[0], NoticeStatus.ACCEPTED)])
+    counted = await deliveries.adapter.statuses(MESSAGE_PARTITION, 7)
     assert counted == {NoticeStatus.ACCEPTED: 1, NoticeStatus.ATTEMPTING: 1, NoticeStatus.PENDING: 1}
-    assert await deliveries.it.statuses(0, 1) == {NoticeStatus.PENDING: 1}
-    assert await deliveries.it.statuses(0, 7) == {}
+    assert await deliveries.adapter.statuses(0, 1) == {NoticeStatus.PENDING: 1}
+    assert await deliveries.adapter.statuses(0, 7) == {}
 
 
 async def test_held_and_pending_notices_record_when_they_were_planned(deliveries: Subject[WholeNotices]):
-    await deliveries.it.hold(0, 1)
+    await deliveries.adapter.hold(0, 1)
     before_ms = time.time() * 1000
-    await plan(deliveries.it, mail(1), mail(2))
+    await plan(deliveries.adapter, mail(1), mail(2))
     after_ms = time.time() * 1000
-    stored = await deliveries.it.search(Wanted(), None, 5)
+    stored = await deliveries.adapter.search(Wanted(), None, 5)
     assert len(stored) == 2
     for delivery in stored:
         assert delivery.planned_ms is not None
@@ -106,71 +108,77 @@ async def test_held_and_pending_notices_record_when_they_were_planned(deliveries
 async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     deliveries: Subject[WholeNotices],
 ):
-    await plan(deliveries.it, mail(1), hook(2))
-    first, other = await claim(deliveries.it)
+    await plan(deliveries.adapter, mail(1), hook(2))
+    first, other = await claim(deliveries.adapter)
     hold = ConcurrencyLimits(ConcurrencyLimit(100), {"ep_1": ConcurrencyLimit(100, hold=True)})
-    (retry,) = await claim(deliveries.it, 1_000 + LEASE_MS, hold)
+    (retry,) = await claim(deliveries.adapter, 1_000 + LEASE_MS, hold)
     assert (retry.notice.id, retry.attempt) == (mail(1).id, 2)
-    assert await deliveries.it.finish([result(first, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
-    (row,) = await deliveries.it.attempts(mail(1).id)
+    assert (
+        await deliveries.adapter.finish([result(first, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
+    )
+    (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
-    (held,) = await deliveries.it.search(Wanted(held=True), None, 5)
+    (held,) = await deliveries.adapter.search(Wanted(held=True), None, 5)
     assert (held.notice.id, held.detail, held.held) == (hook(2).id, HELD_UNKNOWN, True)
-    assert await deliveries.it.finish([result(other, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
+    assert (
+        await deliveries.adapter.finish([result(other, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
+    )
 
 
 async def test_unknown_attempts_stay_searchable_after_a_successful_retry(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1), mail(2), hook(3), hook(4))
-    assert await deliveries.it.unknown_attempts() == 0
-    lost = await claim(deliveries.it)
-    await deliveries.it.finish([result(lost[0], NoticeStatus.ACCEPTED, 1_010, None, Sent.ACCEPTED)])
-    await deliveries.it.finish([result(lost[1], NoticeStatus.UNKNOWN, 1_010, 2_000, Sent.UNKNOWN)])
-    assert await ended(deliveries.it, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
-    assert (await deliveries.it.counts())[NoticeStatus.ACCEPTED] == 4
-    assert await deliveries.it.unknown_attempts() == 3
-    stored = await deliveries.it.search(Wanted(outcome=Sent.UNKNOWN), None, 10)
+    await plan(deliveries.adapter, mail(1), mail(2), hook(3), hook(4))
+    assert await deliveries.adapter.unknown_attempts() == 0
+    lost = await claim(deliveries.adapter)
+    await deliveries.adapter.finish([result(lost[0], NoticeStatus.ACCEPTED, 1_010, None, Sent.ACCEPTED)])
+    await deliveries.adapter.finish([result(lost[1], NoticeStatus.UNKNOWN, 1_010, 2_000, Sent.UNKNOWN)])
+    assert await claim_and_finish(deliveries.adapter, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
+    assert (await deliveries.adapter.counts())[NoticeStatus.ACCEPTED] == 4
+    assert await deliveries.adapter.unknown_attempts() == 3
+    stored = await deliveries.adapter.search(Wanted(outcome=Sent.UNKNOWN), None, 10)
     assert [delivery.notice.seq for delivery in stored] == [4, 3, 2]
-    mails = await deliveries.it.search(Wanted(outcome=Sent.UNKNOWN, channel="email"), None, 10)
+    mails = await deliveries.adapter.search(Wanted(outcome=Sent.UNKNOWN, channel="email"), None, 10)
     assert [delivery.notice.seq for delivery in mails] == [2]
-    assert len(await deliveries.it.search(Wanted(outcome=Sent.ACCEPTED), None, 10)) == 4
+    assert len(await deliveries.adapter.search(Wanted(outcome=Sent.ACCEPTED), None, 10)) == 4
 
 
 async def test_only_the_latest_attempts_are_kept(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, hook(1))
+    await plan(deliveries.adapter, hook(1))
     for number in range(limits.ATTEMPTS_KEPT_MAX + 3):
-        (claimed,) = await claim(deliveries.it, 1_000 + number)
-        await deliveries.it.finish(
+        (claimed,) = await claim(deliveries.adapter, 1_000 + number)
+        await deliveries.adapter.finish(
             [result(claimed, NoticeStatus.PENDING, 1_000 + number, 1_001 + number, Sent.NOT_SENT)]
         )
-    numbers = [row.number for row in await deliveries.it.attempts(hook(1).id)]
+    numbers = [row.number for row in await deliveries.adapter.attempts(hook(1).id)]
     assert numbers == list(range(4, limits.ATTEMPTS_KEPT_MAX + 4))
 
 
 async def test_expired_notice_is_not_claimed(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1, expires_ms=900), mail(2, expires_ms=1_001), mail(3))
-    assert [lease.notice.seq for lease in await claim(deliveries.it)] == [2, 3]
-    counts = await deliveries.it.counts()
+    await plan(deliveries.adapter, mail(1, expires_ms=900), mail(2, expires_ms=1_001), mail(3))
+    assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [2, 3]
+    counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.EXPIRED], counts[NoticeStatus.ATTEMPTING]) == (1, 2)
-    (stored,) = await deliveries.it.search(Wanted(statuses=frozenset({NoticeStatus.EXPIRED})), None, 5)
+    (stored,) = await deliveries.adapter.search(Wanted(statuses=frozenset({NoticeStatus.EXPIRED})), None, 5)
     assert (stored.notice, stored.attempts, stored.due_ms) == (mail(1, expires_ms=900), 0, None)
 
 
 async def test_claim_respects_the_concurrency_limit_of_each_target(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, *(hook(seq, "ep_1") for seq in range(1, 9)), *(hook(9, "ep_2"), mail(10, 300)))
+    await plan(
+        deliveries.adapter, *(hook(seq, "ep_1") for seq in range(1, 9)), *(hook(9, "ep_2"), mail(10, 300))
+    )
     allowed = ConcurrencyLimits(ConcurrencyLimit(3), {"ep_2": ConcurrencyLimit(0)})
-    taken = await claim(deliveries.it, 1_000, allowed)
+    taken = await claim(deliveries.adapter, 1_000, allowed)
     assert [(lease.notice.target, lease.notice.seq) for lease in taken] == [
         *(("ep_1", seq) for seq in (1, 2, 3)),
         ("email", 10),
     ]
-    assert [lease.notice.seq for lease in await claim(deliveries.it)] == [4, 5, 6, 7, 8, 9]
+    assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [4, 5, 6, 7, 8, 9]
 
 
 async def test_rate_limit_applies_across_claims_and_restarts(lasting_deliveries: Subject[WholeNotices]):
-    await plan(lasting_deliveries.it, *(hook(seq) for seq in range(1, 12)))
+    await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, 12)))
     allowed = ConcurrencyLimits(ConcurrencyLimit(100, 2.0, 3))
-    assert len(await claim(lasting_deliveries.it, 10_000, allowed)) == 3
-    assert await claim(lasting_deliveries.it, 10_000, allowed) == []
+    assert len(await claim(lasting_deliveries.adapter, 10_000, allowed)) == 3
+    assert await claim(lasting_deliveries.adapter, 10_000, allowed) == []
     reopened = await lasting_deliveries.reopen()
     assert await claim(reopened, 10_499, allowed) == []
     assert len(await claim(reopened, 10_500, allowed)) == 1
@@ -181,9 +189,9 @@ async def test_rate_limit_applies_across_claims_and_restarts(lasting_deliveries:
 async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
     lasting_deliveries: Subject[WholeNotices],
 ):
-    await plan(lasting_deliveries.it, hook(1), hook(2), hook(3, "ep_2"))
+    await plan(lasting_deliveries.adapter, hook(1), hook(2), hook(3, "ep_2"))
     down = Target("ep_1", TargetState.OPEN, 900, "connection refused", 5, 1, 5_000)
-    assert await lasting_deliveries.it.change_target(down)
+    assert await lasting_deliveries.adapter.change_target(down)
     reopened = await lasting_deliveries.reopen()
     assert [lease.notice.seq for lease in await claim(reopened)] == [3]
     (probe,) = await claim(reopened, 5_000)
@@ -198,87 +206,91 @@ async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
 
 
 async def test_only_one_concurrent_target_update_succeeds(deliveries: Subject[WholeNotices]):
-    changes = [deliveries.it.change_target(Target("ep_1", failures=n)) for n in range(1, 6)]
+    changes = [deliveries.adapter.change_target(Target("ep_1", failures=n)) for n in range(1, 6)]
     assert sum(await asyncio.gather(*changes)) == 1
-    (target,) = await deliveries.it.targets()
+    (target,) = await deliveries.adapter.targets()
     assert target.version == 1
 
 
 async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
     deliveries: Subject[WholeNotices],
 ):
-    await plan(deliveries.it, hook(1), hook(2), mail(3))
+    await plan(deliveries.adapter, hook(1), hook(2), mail(3))
     disabled = Target("ep_1", TargetState.DISABLED, 900, "410 Gone")
-    await deliveries.it.change_target(disabled)
-    assert [lease.notice.seq for lease in await claim(deliveries.it)] == [3]
-    dead = await deliveries.it.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
+    await deliveries.adapter.change_target(disabled)
+    assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [3]
+    dead = await deliveries.adapter.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
     assert [(delivery.notice.seq, delivery.detail, delivery.attempts) for delivery in dead] == [
         (2, "the endpoint is disabled: 410 Gone", 0),
         (1, "the endpoint is disabled: 410 Gone", 0),
     ]
     enable = AdminAction(AdminActionKind.ENABLE, "org", 2_000, target="ep_1", seq=1)
     replay = AdminAction(AdminActionKind.REPLAY, "org", 2_000, Wanted(target="ep_1"), seq=2)
-    await deliveries.it.carry_out(enable, Progress(), 2_000)
-    await deliveries.it.carry_out(replay, Progress(1), 2_000)
-    assert await ended(deliveries.it, now_ms=2_000) == [1, 2]
+    await deliveries.adapter.carry_out(enable, Progress(), 2_000)
+    await deliveries.adapter.carry_out(replay, Progress(1), 2_000)
+    assert await claim_and_finish(deliveries.adapter, now_ms=2_000) == [1, 2]
 
 
 async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
     deliveries: Subject[WholeNotices],
 ):
-    await plan(deliveries.it, *(hook(seq, ordered=True) for seq in (1, 2, 3)))
-    await plan(deliveries.it, hook(4, event="other", ordered=True), hook(2, "ep_2"))
-    assert await ended(deliveries.it, NoticeStatus.REFUSED) == [1, 2, 4]  # of ep_1, ep_2 and the other event
-    (second,) = await claim(deliveries.it)
+    await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)))
+    await plan(deliveries.adapter, hook(4, event="other", ordered=True), hook(2, "ep_2"))
+    assert await claim_and_finish(deliveries.adapter, NoticeStatus.REFUSED) == [
+        1,
+        2,
+        4,
+    ]  # of ep_1, ep_2 and the other event
+    (second,) = await claim(deliveries.adapter)
     assert (second.notice.target, second.notice.seq) == ("ep_1", 2)
-    await deliveries.it.finish([result(second, NoticeStatus.PENDING, 1_000, 9_000, Sent.NOT_SENT)])
-    await plan(deliveries.it, hook(5, ordered=True))
-    assert await claim(deliveries.it, 8_999) == []
-    assert await ended(deliveries.it, now_ms=9_000) == [2]
-    assert await ended(deliveries.it, now_ms=9_000) == [3]
-    assert await ended(deliveries.it, now_ms=9_000) == [5]
-    assert await ended(deliveries.it, now_ms=9_000) == []
+    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, 1_000, 9_000, Sent.NOT_SENT)])
+    await plan(deliveries.adapter, hook(5, ordered=True))
+    assert await claim(deliveries.adapter, 8_999) == []
+    assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [2]
+    assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [3]
+    assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [5]
+    assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == []
 
 
 @pytest.mark.parametrize("by_action", [False, True])
 async def test_ordered_notices_released_together_keep_their_order(
     deliveries: Subject[WholeNotices], by_action: bool
 ):
-    await plan(deliveries.it, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
-    assert await deliveries.it.hold(0, 4) == 4
+    await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
+    assert await deliveries.adapter.hold(0, 4) == 4
     if by_action:
         release = AdminAction(AdminActionKind.RELEASE, "org", 1_000, Wanted(), seq=1)
-        await deliveries.it.carry_out(release, Progress(), 1_000)
+        await deliveries.adapter.carry_out(release, Progress(), 1_000)
     else:
-        assert await deliveries.it.release(send=True) == 4
-    await plan(deliveries.it, hook(5, ordered=True))
-    assert (await deliveries.it.counts())[NoticeStatus.PENDING] == 4
-    assert sorted(await ended(deliveries.it, now_ms=1_000)) == [1, 4]  # 4 is not ordered
+        assert await deliveries.adapter.release(send=True) == 4
+    await plan(deliveries.adapter, hook(5, ordered=True))
+    assert (await deliveries.adapter.counts())[NoticeStatus.PENDING] == 4
+    assert sorted(await claim_and_finish(deliveries.adapter, now_ms=1_000)) == [1, 4]  # 4 is not ordered
     for seq in (2, 3, 5):
-        assert await ended(deliveries.it, now_ms=1_000) == [seq]
+        assert await claim_and_finish(deliveries.adapter, now_ms=1_000) == [seq]
 
 
 async def test_held_ordered_notice_blocks_later_ones_until_dropped(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, hook(1, ordered=True), hook(2, ordered=True))
-    (first,) = await claim(deliveries.it)
-    await deliveries.it.finish([result(first, NoticeStatus.UNKNOWN, 1_000, None, Sent.UNKNOWN)])
-    assert await claim(deliveries.it, 2_000) == []
+    await plan(deliveries.adapter, hook(1, ordered=True), hook(2, ordered=True))
+    (first,) = await claim(deliveries.adapter)
+    await deliveries.adapter.finish([result(first, NoticeStatus.UNKNOWN, 1_000, None, Sent.UNKNOWN)])
+    assert await claim(deliveries.adapter, 2_000) == []
     drop = AdminAction(AdminActionKind.DROP, "org", 3_000, Wanted(ids=(hook(1).id,)), seq=1)
-    await deliveries.it.carry_out(drop, Progress(), 3_000)
-    assert await ended(deliveries.it, now_ms=3_000) == [2]
+    await deliveries.adapter.carry_out(drop, Progress(), 3_000)
+    assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [2]
 
 
 async def test_concurrent_workers_deliver_ordered_notices_in_order(deliveries: Subject[WholeNotices]):
     events, per_event = 4, 6
     for seq in range(1, events * per_event + 1):
-        await plan(deliveries.it, hook(seq, event=f"evt{seq % events}", ordered=True))
+        await plan(deliveries.adapter, hook(seq, event=f"evt{seq % events}", ordered=True))
     delivered: list[tuple[str, int]] = []
 
     async def work() -> None:
         for _ in range(events * per_event * 3):
-            claimed = await deliveries.it.claim(1_000, 2, LEASE_MS, FREE)
+            claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
             delivered.extend((lease.notice.event, lease.notice.seq) for lease in claimed)
-            await deliveries.it.finish(
+            await deliveries.adapter.finish(
                 [result(lease, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for lease in claimed]
             )
             if len(delivered) == events * per_event:
@@ -291,8 +303,8 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(deliveries: S
 
 
 async def test_search_filters_and_pages_newest_first(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1), mail(2, 200), hook(3), hook(4, "ep_2", "other"))
-    store = deliveries.it
+    await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4, "ep_2", "other"))
+    store = deliveries.adapter
 
     async def seqs(wanted: Wanted, before: int | None = None, limit: int = 10) -> list[int]:
         return [delivery.notice.seq for delivery in await store.search(wanted, before, limit)]
@@ -316,10 +328,10 @@ async def test_search_filters_and_pages_newest_first(deliveries: Subject[WholeNo
 async def test_replay_requeues_the_organizers_finished_notices_except_suppressed(
     deliveries: Subject[WholeNotices],
 ):
-    await plan(deliveries.it, hook(1), hook(2), hook(3))
-    claimed = await claim(deliveries.it)
+    await plan(deliveries.adapter, hook(1), hook(2), hook(3))
+    claimed = await claim(deliveries.adapter)
     statuses = (NoticeStatus.DEAD, NoticeStatus.ACCEPTED, NoticeStatus.SUPPRESSED)
-    await deliveries.it.finish(
+    await deliveries.adapter.finish(
         [
             result(lease, status, 1_000, None, Sent.REFUSED)
             for lease, status in zip(claimed, statuses, strict=True)
@@ -328,39 +340,39 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
     dead = AdminAction(
         AdminActionKind.REPLAY, "org", 2_000, Wanted(statuses=frozenset({NoticeStatus.DEAD})), seq=1
     )
-    assert await deliveries.it.carry_out(dead, Progress(), 2_000) == Progress(1)
-    (retry,) = await claim(deliveries.it, 2_000)
+    assert await deliveries.adapter.carry_out(dead, Progress(), 2_000) == Progress(1)
+    (retry,) = await claim(deliveries.adapter, 2_000)
     assert (retry.notice, retry.attempt) == (hook(1), 1)
-    await deliveries.it.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
-    assert [row.number for row in await deliveries.it.attempts(hook(1).id)] == [1, 2]
+    await deliveries.adapter.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
+    assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
     everything = AdminAction(AdminActionKind.REPLAY, "org", 3_000, Wanted(since_ms=0), seq=2)
-    await deliveries.it.carry_out(everything, Progress(1), 3_000)
-    assert await ended(deliveries.it, now_ms=3_000) == [1, 2]
+    await deliveries.adapter.carry_out(everything, Progress(1), 3_000)
+    assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [1, 2]
     others = AdminAction(AdminActionKind.REPLAY, "another", 4_000, Wanted(organizer="org"), seq=3)
-    await deliveries.it.carry_out(others, Progress(2), 4_000)
-    assert await ended(deliveries.it, now_ms=4_000) == []
+    await deliveries.adapter.carry_out(others, Progress(2), 4_000)
+    assert await claim_and_finish(deliveries.adapter, now_ms=4_000) == []
     suppressed = frozenset({NoticeStatus.SUPPRESSED})
-    await deliveries.it.carry_out(
+    await deliveries.adapter.carry_out(
         AdminAction(AdminActionKind.REPLAY, "org", 5_000, Wanted(statuses=suppressed), seq=4),
         Progress(3),
         5_000,
     )
-    assert await ended(deliveries.it, now_ms=5_000) == []
-    counts = await deliveries.it.counts()
+    assert await claim_and_finish(deliveries.adapter, now_ms=5_000) == []
+    counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.ACCEPTED], counts[NoticeStatus.SUPPRESSED]) == (2, 1)
 
 
 async def test_each_page_of_an_admin_action_is_executed_once(lasting_deliveries: Subject[WholeNotices]):
     count = limits.ACTION_PAGE + 20
-    await plan(lasting_deliveries.it, *(hook(seq) for seq in range(1, count + 1)))
-    while claimed := await lasting_deliveries.it.claim(
+    await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, count + 1)))
+    while claimed := await lasting_deliveries.adapter.claim(
         1_000, 500, LEASE_MS, ConcurrencyLimits(ConcurrencyLimit(500))
     ):
-        await lasting_deliveries.it.finish(
+        await lasting_deliveries.adapter.finish(
             [result(lease, NoticeStatus.DEAD, 1_000, None, Sent.NOT_SENT) for lease in claimed]
         )
     action = AdminAction(AdminActionKind.REPLAY, "org", 2_000, Wanted(), seq=1)
-    tries = [lasting_deliveries.it.carry_out(action, Progress(), 2_000) for _ in range(4)]
+    tries = [lasting_deliveries.adapter.carry_out(action, Progress(), 2_000) for _ in range(4)]
     results = await asyncio.gather(*tries, return_exceptions=True)
     (progress,) = [outcome for outcome in results if isinstance(outcome, Progress)]
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 3
@@ -378,67 +390,67 @@ async def test_each_page_of_an_admin_action_is_executed_once(lasting_deliveries:
 
 async def test_admin_action_progress_rewinds_only_from_its_current_value(deliveries: Subject[WholeNotices]):
     ping = AdminAction(AdminActionKind.PING, "org", 100, target="ep_1", seq=1)
-    await deliveries.it.carry_out(ping, Progress(), 200)
-    assert not await deliveries.it.rewind(Progress(), 0)
-    assert await deliveries.it.rewind(Progress(1), 0)
-    assert await deliveries.it.carry_out(ping, Progress(), 200) == Progress(1)
+    await deliveries.adapter.carry_out(ping, Progress(), 200)
+    assert not await deliveries.adapter.rewind(Progress(), 0)
+    assert await deliveries.adapter.rewind(Progress(1), 0)
+    assert await deliveries.adapter.carry_out(ping, Progress(), 200) == Progress(1)
 
 
 async def test_admin_action_ignores_notices_created_after_it(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1), mail(2), mail(3, 5_000))
-    await deliveries.it.hold(0, 3)
+    await plan(deliveries.adapter, mail(1), mail(2), mail(3, 5_000))
+    await deliveries.adapter.hold(0, 3)
     action = AdminAction(AdminActionKind.RELEASE, "org", 2_000, Wanted(ids=(mail(1).id, mail(3).id)), seq=1)
-    await deliveries.it.carry_out(action, Progress(), 2_000)
-    assert await deliveries.it.held() == 2
-    assert await ended(deliveries.it, now_ms=9_000) == [1]
+    await deliveries.adapter.carry_out(action, Progress(), 2_000)
+    assert await deliveries.adapter.held() == 2
+    assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [1]
     drop = AdminAction(AdminActionKind.DROP, "org", 6_000, Wanted(event="evt"), seq=2)
-    await deliveries.it.carry_out(drop, Progress(1), 6_000)
-    counts = await deliveries.it.counts()
+    await deliveries.adapter.carry_out(drop, Progress(1), 6_000)
+    counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.SUPPRESSED], counts[NoticeStatus.ACCEPTED]) == (2, 1)
 
 
 async def test_ping_action_stores_its_notice(deliveries: Subject[WholeNotices]):
     ping = replace(hook(1), id="ntc_ping", partition=ACTION_PARTITION, kind="ping", event="", registration="")
     action = AdminAction(AdminActionKind.PING, "org", 100, target="ep_1", seq=1)
-    assert await deliveries.it.carry_out(action, Progress(), 200, [ping]) == Progress(1)
-    assert [lease.notice for lease in await claim(deliveries.it)] == [ping]
+    assert await deliveries.adapter.carry_out(action, Progress(), 200, [ping]) == Progress(1)
+    assert [lease.notice for lease in await claim(deliveries.adapter)] == [ping]
 
 
 async def test_bounces_are_kept_by_organizer_and_address_until_cleared(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1), mail(2))
-    first, second = await claim(deliveries.it)
-    await deliveries.it.finish(
+    await plan(deliveries.adapter, mail(1), mail(2))
+    first, second = await claim(deliveries.adapter)
+    await deliveries.adapter.finish(
         [
             replace(result(first, NoticeStatus.REFUSED, 700, None, Sent.REFUSED), bounced="a1"),
             replace(result(second, NoticeStatus.REFUSED, 800, None, Sent.REFUSED), bounced="b2"),
         ]
     )
     addresses = [("org", "a1"), ("org", "c3"), ("other", "a1")]
-    assert await deliveries.it.bounced(addresses) == {("org", "a1")}
-    assert await deliveries.it.bounces("org", "a1", 5) == [Bounce("org", "b2", 800, "said so")]
+    assert await deliveries.adapter.bounced(addresses) == {("org", "a1")}
+    assert await deliveries.adapter.bounces("org", "a1", 5) == [Bounce("org", "b2", 800, "said so")]
     action = AdminAction(AdminActionKind.UNBOUNCE, "org", 900, addresses=("a1",), seq=1)
-    await deliveries.it.carry_out(action, Progress(), 900)
-    assert await deliveries.it.bounced(addresses) == set()
-    assert [bounce.address for bounce in await deliveries.it.bounces("org", "", 5)] == ["b2"]
+    await deliveries.adapter.carry_out(action, Progress(), 900)
+    assert await deliveries.adapter.bounced(addresses) == set()
+    assert [bounce.address for bounce in await deliveries.adapter.bounces("org", "", 5)] == ["b2"]
 
 
 async def test_backlog_is_reported_per_target(deliveries: Subject[WholeNotices]):
-    await plan(deliveries.it, mail(1), mail(2, 200), hook(3), hook(4))
-    first, *_ = await deliveries.it.claim(150, 1, LEASE_MS, FREE)
-    await deliveries.it.finish([result(first, NoticeStatus.PENDING, 160, 900, Sent.NOT_SENT)])
-    assert await deliveries.it.backlog() == [
+    await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4))
+    first, *_ = await deliveries.adapter.claim(150, 1, LEASE_MS, AMPLE_LIMITS)
+    await deliveries.adapter.finish([result(first, NoticeStatus.PENDING, 160, 900, Sent.NOT_SENT)])
+    assert await deliveries.adapter.backlog() == [
         Backlog("email", "email", 2, 100, 200),
         Backlog("ep_1", "webhook", 2, 103, 103),
     ]
-    await deliveries.it.hold(0, 9)
-    assert [queue.oldest_created_ms for queue in await deliveries.it.backlog()] == [None, None]
-    assert [queue.held for queue in await deliveries.it.backlog()] == [2, 2]
+    await deliveries.adapter.hold(0, 9)
+    assert [queue.oldest_created_ms for queue in await deliveries.adapter.backlog()] == [None, None]
+    assert [queue.held for queue in await deliveries.adapter.backlog()] == [2, 2]
 
 
 async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     deliveries: Subject[WholeNotices],
 ):
-    store, organizer = deliveries.it, mail(1).organizer
+    store, organizer = deliveries.adapter, mail(1).organizer
     account = account_target(organizer)
     await plan(
         store,
@@ -462,7 +474,7 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
 
 
 async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Subject[WholeNotices]):
-    store, organizer = deliveries.it, mail(1).organizer
+    store, organizer = deliveries.adapter, mail(1).organizer
     await plan(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
         result(claimed, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for claimed in await claim(store)
@@ -477,9 +489,9 @@ async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Subj
 
 
 async def test_attempts_and_notice_fields_survive_reopening(lasting_deliveries: Subject[WholeNotices]):
-    await plan(lasting_deliveries.it, mail(1, expires_ms=5_000), hook(2, ordered=True))
-    claimed = await claim(lasting_deliveries.it)
-    await lasting_deliveries.it.finish(
+    await plan(lasting_deliveries.adapter, mail(1, expires_ms=5_000), hook(2, ordered=True))
+    claimed = await claim(lasting_deliveries.adapter)
+    await lasting_deliveries.adapter.finish(
         [result(lease, NoticeStatus.PENDING, 1_000, 1_000, Sent.NOT_SENT) for lease in claimed]
     )
     reopened = await lasting_deliveries.reopen()
@@ -495,12 +507,12 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Su
 
     Times that were written with the correct clock do not change.
     """
-    store, now_ms, day_ms = deliveries.it, 1_000, 86_400_000
+    store, now_ms, day_ms = deliveries.adapter, 1_000, 86_400_000
     later = replace(mail(5, 2 * day_ms), partition=FOLLOW_UPS)  # a reminder, which is to be sent then
     await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, 0), mail(4, day_ms), later)
     (old,) = await claim(store, 900)
     await store.finish([result(old, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
-    first, second, third = await store.claim(day_ms, 3, LEASE_MS, FREE)
+    first, second, third = await store.claim(day_ms, 3, LEASE_MS, AMPLE_LIMITS)
     assert [lease.notice.seq for lease in (first, second, third)] == [3, 1, 2]
     await store.finish([result(first, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
     await store.finish([result(second, NoticeStatus.PENDING, day_ms, day_ms + 30_000, Sent.NOT_SENT)])

@@ -17,8 +17,8 @@ JOB = Document("acme", "job", "n1", b"job", 15, due_ms=5)
 @pytest.fixture
 async def filled(documents):
     """A store with all of the above."""
-    assert await documents.it.add([FIRST, SECOND, THIRD, OTHER, JOB]) == [True] * 5
-    return documents.it
+    assert await documents.adapter.add([FIRST, SECOND, THIRD, OTHER, JOB]) == [True] * 5
+    return documents.adapter
 
 
 async def test_duplicate_document_is_refused_and_the_rest_of_its_batch_is_stored(filled):
@@ -80,12 +80,12 @@ async def test_documents_are_deleted_by_id_subject_or_expiry(filled):
 
 
 async def test_closed_document_store_raises_unavailable(documents):
-    await documents.it.close()
-    await documents.it.close()
+    await documents.adapter.close()
+    await documents.adapter.close()
     for call in (
-        documents.it.document("a", "b", "c"),
-        documents.it.add([FIRST]),
-        documents.it.expire(1, 1),
+        documents.adapter.document("a", "b", "c"),
+        documents.adapter.add([FIRST]),
+        documents.adapter.expire(1, 1),
     ):
         with pytest.raises(Unavailable):
             await call

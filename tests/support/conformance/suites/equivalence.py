@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from tests.support.conformance.adapters import LEDGERS, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, in_batches, rows
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import Partition
+from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
@@ -28,14 +28,14 @@ from veltrix.ports.queries import Filter
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
 
-OTHERS = [name for name in LEDGERS if name not in ("memory", "simulated")]  # both store rows in memory
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
+OTHER_LEDGERS = [name for name in LEDGERS if name not in ("memory", "simulated")]  # both store rows in memory
+NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 
 
-def played(random: Random, length: int) -> Partition:
+def random_partition(random: Random, length: int) -> Partition:
     """Return a partition with two open events and up to `length` random commands."""
     partition = Partition()
-    generator = Asker(partition, [])
+    generator = CommandGenerator(partition, [])
     partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     for slug in ("first", "second"):
         judgement = partition.judge(
@@ -66,7 +66,7 @@ async def replay(ledger: WholeLedger, batches: list[list[LogRecord]], events_cac
             remaining = remaining[len(entries) :]
 
 
-async def answers(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[object]:
+async def query_results(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[object]:
     """Query the ledger about everything that the log mentions."""
     needs = Needs()
     for envelope, _ in log:
@@ -93,8 +93,8 @@ async def answers(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[
         for payment in PaymentState:
             results.append(await ledger.registrations(Filter(event, payments=frozenset({payment})), -1, 3))
         results.append(await ledger.registrations(Filter(event, waiting_addons=True), -1, 1_000))
-        for category in () if view is None else view.event.spec.categories:
-            results.append(await ledger.registrations(Filter(event, category=category.key), -1, 3))
+        for ticket_type in () if view is None else view.event.spec.categories:
+            results.append(await ledger.registrations(Filter(event, category=ticket_type.key), -1, 3))
         for number in range(10):
             person = f"person-{number}"
             results.append(await ledger.registrations(Filter(event, guest=person), -1, 1_000))
@@ -105,11 +105,11 @@ async def answers(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[
     return results
 
 
-@pytest.fixture(scope="module", params=OTHERS)
+@pytest.fixture(scope="module", params=OTHER_LEDGERS)
 def open_other(request) -> Callable[..., Awaitable[WholeLedger]]:
     """Return a function that opens the ledger to compare with the in-memory one."""
     entry = LEDGERS[request.param]
-    return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
+    return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
 
 
 @settings(max_examples=settings().max_examples // 2, suppress_health_check=[HealthCheck.too_slow])
@@ -126,7 +126,7 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
     sizes: list[int],
     events_cached: int,
 ):
-    partition = played(random, length)
+    partition = random_partition(random, length)
 
     async def compare(directory: Path) -> None:
         clock = ManualClock()
@@ -139,7 +139,10 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
             clock.ms *= 2  # how long a hold still lasts by the ledger's clock depends on the batches
             for due_ms in (partition.now_ms, 10**15):
                 assert await other.due(0, due_ms, 5) == await memory.due(0, due_ms, 5)
-            results, expected = await answers(other, partition.log), await answers(memory, partition.log)
+            results, expected = (
+                await query_results(other, partition.log),
+                await query_results(memory, partition.log),
+            )
             for result, expected_result in zip(results, expected, strict=True):
                 assert result == expected_result
         finally:

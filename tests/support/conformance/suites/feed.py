@@ -86,7 +86,7 @@ async def test_replies_reach_the_listener_in_order(replies: Replies):
     replies.listen(listener)
     replies.send(replies.address, [reply(1), Reply(reply(2).decision, fact(2))])
     replies.send(replies.address, [reply(3)])
-    assert await listener.has(3) == [reply(1), Reply(reply(2).decision, fact(2)), reply(3)]
+    assert await listener.wait_for(3) == [reply(1), Reply(reply(2).decision, fact(2)), reply(3)]
 
 
 async def test_sending_replies_to_bad_address_or_failing_listener_does_not_raise(replies: Replies):
@@ -106,8 +106,8 @@ async def test_sending_replies_to_bad_address_or_failing_listener_does_not_raise
     listener = Listener()
     replies.listen(listener)
     replies.send(replies.address, [reply(2)])
-    while reply(2) not in listener.got:
-        await listener.has(len(listener.got) + 1)
+    while reply(2) not in listener.received:
+        await listener.wait_for(len(listener.received) + 1)
 
 
 async def test_memory_replies_reach_instances_that_share_a_switchboard():

@@ -39,7 +39,7 @@ CURSORS = {0: Cursor(3, "c"), 1: Cursor(7, "g")}
 
 @pytest.fixture
 async def filled(journal_store):
-    store = journal_store.it
+    store = journal_store.adapter
     first = JournalBatch([CHARGED, PAID, FOREIGN, PAID_FOR], {"evt_1": b"\x00terms", "reg_9": b"account"})
     assert await store.append(0, Cursor(), CURSORS[0], first)
     assert await store.append(1, Cursor(), CURSORS[1], JournalBatch([ELSEWHERE], {"evt_2": b"other"}))
@@ -106,7 +106,7 @@ async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale
 
 
 async def test_only_one_concurrent_journal_append_succeeds(journal_store):
-    store = journal_store.it
+    store = journal_store.adapter
     for before, after in ((Cursor(), Cursor(1, "a")), (Cursor(1, "a"), Cursor(2, "b"))):
         batch = JournalBatch([replace(CHARGED, seq=after.seq)])
         results = await asyncio.gather(*(store.append(0, before, after, batch) for _ in range(3)))
@@ -133,7 +133,7 @@ async def test_a_reset_empties_one_partition(filled):
 
 
 async def test_closed_journal_store_raises_unavailable(journal_store):
-    await journal_store.it.close()
-    await journal_store.it.close()
+    await journal_store.adapter.close()
+    await journal_store.adapter.close()
     with pytest.raises(Unavailable):
-        await journal_store.it.cursors()
+        await journal_store.adapter.cursors()

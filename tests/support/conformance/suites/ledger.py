@@ -13,7 +13,7 @@ from itertools import product
 import pytest
 
 from tests.support.conformance.adapters import Subject, WholeLedger
-from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
+from tests.support.conformance.batches import LOG, TERM, CommandGateway, build_changes, gateway, rows
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
 from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
@@ -67,211 +67,219 @@ FAR_MS = 10**15
 
 
 async def test_new_partition_starts_at_offset_zero(ledger: Subject[WholeLedger]):
-    assert await ledger.it.head(0) is None
-    head = await ledger.it.take_over(0, TERM, "me", LOG)
+    assert await ledger.adapter.head(0) is None
+    head = await ledger.adapter.take_over(0, TERM, "me", LOG)
     assert (head.next_offset, head.next_seq, head.relayed_seq, head.last_hash) == (0, 1, 0, "")
     assert (head.term, head.owner, head.topic_id, head.rules_version) == (TERM, "me", "log-1", 1)
-    assert await ledger.it.head(0) == head
-    assert await ledger.it.head(1) is None
+    assert await ledger.adapter.head(0) == head
+    assert await ledger.adapter.head(1) is None
 
 
 async def test_only_the_same_owner_can_repeat_a_takeover(ledger: Subject[WholeLedger]):
     """The owner must be able to retry after a lost response."""
-    await ledger.it.take_over(0, Term(1, 5), "me", LOG)
-    await ledger.it.take_over(0, Term(1, 5), "me", LOG)
+    await ledger.adapter.take_over(0, Term(1, 5), "me", LOG)
+    await ledger.adapter.take_over(0, Term(1, 5), "me", LOG)
     for term, owner in ((Term(1, 5), "you"), (Term(1, 4), "me"), (Term(0, 9), "me")):
         with pytest.raises(Fenced):
-            await ledger.it.take_over(0, term, owner, LOG)
-    assert (await ledger.it.take_over(0, Term(2, 1), "you", LOG)).term == Term(2, 1)
+            await ledger.adapter.take_over(0, term, owner, LOG)
+    assert (await ledger.adapter.take_over(0, Term(2, 1), "you", LOG)).term == Term(2, 1)
 
 
 async def test_takeover_with_another_log_or_fewer_partitions_is_a_mismatch(ledger: Subject[WholeLedger]):
-    await ledger.it.take_over(3, TERM, "me", LOG)
+    await ledger.adapter.take_over(3, TERM, "me", LOG)
     with pytest.raises(Mismatch, match="log-1"):
-        await ledger.it.take_over(3, TERM, "me", LogIdentity("log-2", 4, 0))
+        await ledger.adapter.take_over(3, TERM, "me", LogIdentity("log-2", 4, 0))
     with pytest.raises(Mismatch, match="partitions"):
-        await ledger.it.take_over(0, TERM, "me", LogIdentity("log-1", 3, 0))
-    await ledger.it.take_over(0, TERM, "me", LogIdentity("log-1", 5, 0))
+        await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", 3, 0))
+    await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", 5, 0))
     with pytest.raises(Mismatch, match="5 partitions"):
-        await ledger.it.take_over(0, TERM, "me", LOG)
+        await ledger.adapter.take_over(0, TERM, "me", LOG)
 
 
 async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    changes = await owner.decide(owner.ask(CreateEvent(event_spec(), "key_hash")), b"garbage")
-    head = await ledger.it.head(0)
+    owner = await gateway(ledger.adapter)
+    changes = await owner.decide(owner.envelope(CreateEvent(event_spec(), "key_hash")), b"garbage")
+    head = await ledger.adapter.head(0)
     assert head is not None
     assert (head.next_offset, head.next_seq, head.last_hash) == (2, 2, changes.last_hash)
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
-    assert await ledger.it.facts(0, 0, 10) == changes.facts
-    assert [row[1][:2] for row in await rows(ledger.it, "decisions")] == [(0, 0), (0, 1)]
+    assert await ledger.adapter.facts(0, 0, 10) == changes.facts
+    assert [row[1][:2] for row in await rows(ledger.adapter, "decisions")] == [(0, 0), (0, 1)]
 
 
 async def test_an_organizers_facts_are_read_from_any_position(ledger: Subject[WholeLedger]):
-    await (await gateway(ledger.it)).create()
-    owner = await gateway(ledger.it, 1)
+    await (await gateway(ledger.adapter)).create()
+    owner = await gateway(ledger.adapter, 1)
     event = await owner.create(
         replace(event_spec(), slug="full", pools=(PoolSpec("main", 1),), waitlist=Waitlist(5))
     )
-    first = await owner.registered(event)
+    first = await owner.create_registration(event)
     await owner.decide(
-        replace(owner.ask(CreateEvent(event_spec(), "key_hash")), organizer="other"), b"garbage"
+        replace(owner.envelope(CreateEvent(event_spec(), "key_hash")), organizer="other"), b"garbage"
     )
-    await owner.registered(event)
-    assert len((await owner.decide(owner.ask(Cancel(first.id), event))).facts) == 2
-    facts = await ledger.it.facts(1, 0, 100)
+    await owner.create_registration(event)
+    assert len((await owner.decide(owner.envelope(Cancel(first.id), event))).facts) == 2
+    facts = await ledger.adapter.facts(1, 0, 100)
     for organizer, after_seq, limit in product((ORGANIZER, "other"), range(len(facts) + 1), (1, 2, 100)):
         expected = [numbered for numbered in facts[after_seq:] if numbered.fact.organizer == organizer]
-        assert await ledger.it.facts_of(organizer, 1, after_seq, limit) == expected[:limit]
+        assert await ledger.adapter.facts_of(organizer, 1, after_seq, limit) == expected[:limit]
 
 
 async def test_writes_under_an_older_term_are_fenced(ledger: Subject[WholeLedger]):
-    old = await gateway(ledger.it)
+    old = await gateway(ledger.adapter)
     event = await old.create()
     late = await old.prepare(old.register(event))
-    await ledger.it.take_over(0, Term(1, 2), "you", LOG)
-    before = await rows(ledger.it)
+    await ledger.adapter.take_over(0, Term(1, 2), "you", LOG)
+    before = await rows(ledger.adapter)
     with pytest.raises(Fenced):
-        await ledger.it.commit(late)
+        await ledger.adapter.commit(late)
     with pytest.raises(Fenced):
-        await ledger.it.relayed(0, TERM, 1)
-    assert await rows(ledger.it) == before
-    head = await ledger.it.head(0)
+        await ledger.adapter.relayed(0, TERM, 1)
+    assert await rows(ledger.adapter) == before
+    head = await ledger.adapter.head(0)
     assert head is not None and head.relayed_seq == 0
 
 
 async def test_repeated_or_misplaced_batch_is_fenced(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     changes = await owner.decide(b"garbage", b"more")
-    before = await rows(ledger.it)
-    for invalid in (changes, by_hand(owner, decision(owner)), by_hand(owner, decision(owner))):
+    before = await rows(ledger.adapter)
+    for invalid in (changes, build_changes(owner, decision(owner)), build_changes(owner, decision(owner))):
         if invalid is not changes:
             invalid.old_offset -= 1
         with pytest.raises(Fenced):
-            await ledger.it.commit(invalid)
+            await ledger.adapter.commit(invalid)
     with pytest.raises(Fenced):
-        await ledger.it.commit(replace(by_hand(owner, decision(owner)), partition=2))
-    assert await rows(ledger.it) == before
+        await ledger.adapter.commit(replace(build_changes(owner, decision(owner)), partition=2))
+    assert await rows(ledger.adapter) == before
 
 
 async def test_batch_that_oversells_a_pool_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(2))
-    before = await rows(ledger.it)
+    before = await rows(ledger.adapter)
     for taken in (3, -1, 10**6):
         changes = await owner.prepare(owner.register(event))
         changes.pools = [PoolRow(event, "main", 2, taken)]
         with pytest.raises(Rejected):
-            await ledger.it.commit(changes)
-        assert await rows(ledger.it) == before
+            await ledger.adapter.commit(changes)
+        assert await rows(ledger.adapter) == before
         await owner.take_over()
     for pools in ([PoolRow(event, "main", -1, 0)], [PoolRow(event, "other", 2, 3)]):
         with pytest.raises(Rejected):
-            await ledger.it.commit(by_hand(owner, decision(owner), pools=pools))
-    assert await rows(ledger.it) == before
+            await ledger.adapter.commit(build_changes(owner, decision(owner), pools=pools))
+    assert await rows(ledger.adapter) == before
 
 
 async def test_lowering_capacity_keeps_taken_seats(ledger: Subject[WholeLedger]):
     """Rows are (capacity, taken, ceiling). The ceiling falls with each freed seat, down to the capacity."""
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(5))
-    registrations = [await owner.registered(event) for _ in range(4)]
+    registrations = [await owner.create_registration(event) for _ in range(4)]
 
     async def pool() -> tuple[object, ...]:
-        return (await rows(ledger.it, "pools"))[0][1][2:]
+        return (await rows(ledger.adapter, "pools"))[0][1][2:]
 
     assert await pool() == (5, 4, 5)
     spec = with_capacity(event_spec(5), main=2)
-    await owner.decide(owner.ask(ChangeEvent(spec, 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(spec, 2), event))
     assert await pool() == (2, 4, 4)
-    await owner.decide(owner.ask(Cancel(registrations[0].id), event))
+    await owner.decide(owner.envelope(Cancel(registrations[0].id), event))
     assert await pool() == (2, 3, 3)
     with pytest.raises(Rejected):
-        await ledger.it.commit(by_hand(owner, decision(owner), pools=[PoolRow(event, "main", 2, 4)]))
-    await owner.decide(*(owner.ask(Cancel(registration.id), event) for registration in registrations[1:]))
+        await ledger.adapter.commit(
+            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", 2, 4)])
+        )
+    await owner.decide(
+        *(owner.envelope(Cancel(registration.id), event) for registration in registrations[1:])
+    )
     assert await pool() == (2, 0, 2)
-    await owner.decide(owner.ask(ChangeEvent(with_capacity(spec, main=7), 3), event))
+    await owner.decide(owner.envelope(ChangeEvent(with_capacity(spec, main=7), 3), event))
     assert await pool() == (7, 0, 7)
 
 
 async def test_only_an_unused_pool_can_be_removed(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     two_pools = event_spec(
         pools=(PoolSpec("main", 5), PoolSpec("side", 5)),
         categories=(category("std"), category("extra", "side")),
     )
-    created = await owner.decide(owner.ask(CreateEvent(two_pools, "key_hash")))
+    created = await owner.decide(owner.envelope(CreateEvent(two_pools, "key_hash")))
     event = created.decisions[0].event
-    assert len(await rows(ledger.it, "pools")) == 2
-    await owner.decide(owner.ask(ChangeEvent(event_spec(5), 1), event))
-    assert [row[1][1] for row in await rows(ledger.it, "pools")] == ["main"]
-    await owner.decide(owner.ask(OpenEvent(), event))
-    await owner.registered(event)
-    before = await rows(ledger.it)
+    assert len(await rows(ledger.adapter, "pools")) == 2
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(5), 1), event))
+    assert [row[1][1] for row in await rows(ledger.adapter, "pools")] == ["main"]
+    await owner.decide(owner.envelope(OpenEvent(), event))
+    await owner.create_registration(event)
+    before = await rows(ledger.adapter)
     with pytest.raises(Rejected):
-        await ledger.it.commit(by_hand(owner, decision(owner), pools_removed=[(event, "main")]))
-    assert await rows(ledger.it) == before
+        await ledger.adapter.commit(build_changes(owner, decision(owner), pools_removed=[(event, "main")]))
+    assert await rows(ledger.adapter) == before
 
 
 async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(ledger: Subject[WholeLedger]):
-    owner, spec = await gateway(ledger.it), event_spec(5)
-    await owner.decide(owner.ask(AdoptRules(NEWEST_RULES)))
+    owner, spec = await gateway(ledger.adapter), event_spec(5)
+    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     item = ProgrammeItem("10:00", spec.title, slots=SlotRow("entry", 20, 2, 1, ("std",), closed=(2,)))
-    created = await owner.decide(owner.ask(CreateEvent(replace(spec, programme=(item,)), "key_hash")))
+    created = await owner.decide(owner.envelope(CreateEvent(replace(spec, programme=(item,)), "key_hash")))
     event = created.decisions[0].event
-    await owner.decide(owner.ask(OpenEvent(), event))
-    await owner.registered(event)
-    view = await ledger.it.event(event)
+    await owner.decide(owner.envelope(OpenEvent(), event))
+    await owner.create_registration(event)
+    view = await ledger.adapter.event(event)
     assert view is not None
     assert ([pool.key for pool in view.pools], view.slots_taken) == (["main"], {"entry/1": 1})
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert {key: pool.free for key, pool in state.pools.items()} == {"main": 4, "entry/1": 0, "entry/2": 0}
 
 
 async def test_second_original_decision_for_a_command_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    command = owner.ask(CreateEvent(event_spec(), "key_hash"))
+    owner = await gateway(ledger.adapter)
+    command = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     await owner.decide(command)
-    before = await rows(ledger.it)
+    before = await rows(ledger.adapter)
     with pytest.raises(Rejected):
-        await ledger.it.commit(by_hand(owner, decision(owner, command=command.id)))
+        await ledger.adapter.commit(build_changes(owner, decision(owner, command=command.id)))
     twice = [decision(owner, ahead, command="cmd_new") for ahead in (0, 1)]
     with pytest.raises(Rejected):
-        await ledger.it.commit(by_hand(owner, *twice))
-    assert await rows(ledger.it) == before
+        await ledger.adapter.commit(build_changes(owner, *twice))
+    assert await rows(ledger.adapter) == before
     await owner.decide(command, command)
-    assert [row[1][2] for row in await rows(ledger.it, "decisions")] == ["accepted", "duplicate", "duplicate"]
+    assert [row[1][2] for row in await rows(ledger.adapter, "decisions")] == [
+        "accepted",
+        "duplicate",
+        "duplicate",
+    ]
 
 
 async def test_batch_without_exactly_one_decision_per_offset_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     for decisions in ([decision(owner, 1)], [decision(owner), decision(owner)], []):
-        changes = by_hand(owner, *decisions)
+        changes = build_changes(owner, *decisions)
         changes.new_offset = max(changes.new_offset, changes.old_offset + 1)
         with pytest.raises(Rejected):
-            await ledger.it.commit(changes)
-    assert await rows(ledger.it, "decisions") == []
+            await ledger.adapter.commit(changes)
+    assert await rows(ledger.adapter, "decisions") == []
 
 
 async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    changes = await owner.prepare(owner.ask(CreateEvent(event_spec(), "key_hash")))
+    owner = await gateway(ledger.adapter)
+    changes = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     gap = replace(changes, facts=[replace(changes.facts[0], seq=2)], next_seq=3)
     too_far = replace(changes, next_seq=3)
     elsewhere = replace(changes, facts=[replace(changes.facts[0], partition=1)])
     for invalid in (gap, too_far, elsewhere):
         with pytest.raises(Rejected):
-            await ledger.it.commit(invalid)
-    assert await rows(ledger.it, "facts", "events") == []
-    await ledger.it.commit(changes)
+            await ledger.adapter.commit(invalid)
+    assert await rows(ledger.adapter, "facts", "events") == []
+    await ledger.adapter.commit(changes)
 
 
 async def test_duplicate_ticket_number_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    first = await owner.registered(event)
-    before = await rows(ledger.it)
+    first = await owner.create_registration(event)
+    before = await rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for invalid in (
@@ -280,137 +288,145 @@ async def test_duplicate_ticket_number_is_rejected(ledger: Subject[WholeLedger])
         [replace(second, seats=(*second.seats, *second.seats))],
     ):
         with pytest.raises(Rejected):
-            await ledger.it.commit(replace(changes, registrations=invalid))
-        assert await rows(ledger.it) == before
-    await ledger.it.commit(changes)
+            await ledger.adapter.commit(replace(changes, registrations=invalid))
+        assert await rows(ledger.adapter) == before
+    await ledger.adapter.commit(changes)
 
 
 async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     other = await owner.create(event_spec(slug="other"))
-    first = await owner.registered(event)
-    before = await rows(ledger.it)
+    first = await owner.create_registration(event)
+    before = await rows(ledger.adapter)
     for invalid in (
         replace(first, event=other),
         replace(first, arrival=first.arrival + 50),
         replace(first, id="reg_new", event="evt_none", seats=()),
     ):
         with pytest.raises(Rejected):
-            await ledger.it.commit(by_hand(owner, decision(owner), registrations=[invalid]))
-    assert await rows(ledger.it) == before
+            await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=[invalid]))
+    assert await rows(ledger.adapter) == before
 
 
 async def test_duplicate_slug_is_rejected_across_partitions(ledger: Subject[WholeLedger]):
-    owner, other_owner = await gateway(ledger.it), await gateway(ledger.it, 1)
-    first_batch = await owner.prepare(owner.ask(CreateEvent(event_spec(), "key_hash")))
-    second_batch = await other_owner.prepare(other_owner.ask(CreateEvent(event_spec(), "key_hash")))
-    await ledger.it.commit(first_batch)
-    before = await rows(ledger.it)
+    owner, other_owner = await gateway(ledger.adapter), await gateway(ledger.adapter, 1)
+    first_batch = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
+    second_batch = await other_owner.prepare(other_owner.envelope(CreateEvent(event_spec(), "key_hash")))
+    await ledger.adapter.commit(first_batch)
+    before = await rows(ledger.adapter)
     with pytest.raises(Rejected):
-        await ledger.it.commit(second_batch)
-    assert await rows(ledger.it) == before
+        await ledger.adapter.commit(second_batch)
+    assert await rows(ledger.adapter) == before
 
 
 async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(VERSION_7)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     created = CreateEvent(event_spec(), "key_hash")
-    first = (await owner.decide(owner.ask(created))).decisions[0].event
-    changes = await owner.decide(owner.ask(DeleteEvent(), first), owner.ask(created))
+    first = (await owner.decide(owner.envelope(created))).decisions[0].event
+    changes = await owner.decide(owner.envelope(DeleteEvent(), first), owner.envelope(created))
     assert [result.refusal for result in changes.decisions] == [None, None]
     second = changes.decisions[1].event
-    stored = await ledger.it.event_by_slug(ORGANIZER, event_spec().slug)
+    stored = await ledger.adapter.event_by_slug(ORGANIZER, event_spec().slug)
     assert stored is not None and stored.event.id == second
-    assert [view.event.id for view in await ledger.it.events(ORGANIZER, "", 10)] == [second]
-    assert await ledger.it.event(first) is None
-    assert len(await rows(ledger.it, "events")) == 2
-    await owner.decide(owner.ask(DeleteEvent(), second))
-    third = (await owner.decide(owner.ask(created))).decisions[0]
+    assert [view.event.id for view in await ledger.adapter.events(ORGANIZER, "", 10)] == [second]
+    assert await ledger.adapter.event(first) is None
+    assert len(await rows(ledger.adapter, "events")) == 2
+    await owner.decide(owner.envelope(DeleteEvent(), second))
+    third = (await owner.decide(owner.envelope(created))).decisions[0]
     assert third.refusal is None
 
 
 async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(VERSION_7)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     priced = (replace(category("std"), price_minor=500),)
     event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
-    first, second = await owner.registered(event), await owner.registered(event)
+    first, second = await owner.create_registration(event), await owner.create_registration(event)
     body = RecordPayment(first.id, first.person, 500, practice=True)
-    await owner.decide(owner.ask(body, event), owner.ask(EndTestMode(first.id), event))
-    assert await ledger.it.registration(first.id) is None
-    stored = await ledger.it.registration(first.id, deleted=True)
+    await owner.decide(owner.envelope(body, event), owner.envelope(EndTestMode(first.id), event))
+    assert await ledger.adapter.registration(first.id) is None
+    stored = await ledger.adapter.registration(first.id, deleted=True)
     assert stored is not None and stored.status is RegistrationStatus.DELETED
     other_statuses = frozenset(RegistrationStatus) - {RegistrationStatus.DELETED}
     for query in (Filter(event), Filter(event, other_statuses), Filter(event, category="std")):
-        assert [registration.id for registration in await ledger.it.registrations(query, -1, 10)] == [
+        assert [registration.id for registration in await ledger.adapter.registrations(query, -1, 10)] == [
             second.id
         ]
-    assert await ledger.it.registrations(Filter(event, person=first.person), -1, 10) == []
-    assert len(await rows(ledger.it, "registrations")) == 2
+    assert await ledger.adapter.registrations(Filter(event, person=first.person), -1, 10) == []
+    assert len(await rows(ledger.adapter, "registrations")) == 2
 
 
 async def test_one_per_email_constraint_rejects_a_second_active_registration(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
-    first = await owner.registered(event, "anna")
-    before = await rows(ledger.it)
+    first = await owner.create_registration(event, "anna")
+    before = await rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event, "berta"))
     forged = [replace(changes.registrations[0], person="anna")]
     with pytest.raises(Rejected):
-        await ledger.it.commit(replace(changes, registrations=forged))
-    assert await rows(ledger.it) == before
+        await ledger.adapter.commit(replace(changes, registrations=forged))
+    assert await rows(ledger.adapter) == before
     cancelled = replace(first, status=RegistrationStatus.CANCELLED, version=2)
-    await ledger.it.commit(replace(changes, registrations=[*forged, cancelled]))
+    await ledger.adapter.commit(replace(changes, registrations=[*forged, cancelled]))
 
 
 async def test_registrations_can_swap_persons_within_a_batch(ledger: Subject[WholeLedger]):
     """The one-per-email constraint is checked only at the end of a batch."""
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
-    anna, berta = await owner.registered(event, "anna"), await owner.registered(event, "berta")
+    anna, berta = (
+        await owner.create_registration(event, "anna"),
+        await owner.create_registration(event, "berta"),
+    )
     swapped = [replace(anna, person="berta", version=2), replace(berta, person="anna", version=2)]
-    await ledger.it.commit(by_hand(owner, decision(owner), registrations=swapped))
-    assert await ledger.it.registration(anna.id) == swapped[0]
+    await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=swapped))
+    assert await ledger.adapter.registration(anna.id) == swapped[0]
     await owner.take_over()
     with pytest.raises(Rejected):
         forged = [replace(swapped[0], person="anna", version=3)]
-        await ledger.it.commit(by_hand(owner, decision(owner), registrations=forged))
+        await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=forged))
 
 
 async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    first, second = await owner.registered(event, "anna"), await owner.registered(event, "anna")
-    await owner.decide(owner.ask(ChangeEvent(event_spec(one_per_email=True), 2), event))
+    first, second = (
+        await owner.create_registration(event, "anna"),
+        await owner.create_registration(event, "anna"),
+    )
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(one_per_email=True), 2), event))
     commands = [
-        owner.ask(ChangeAnswers(registration.id, "anna", sealed("cmd_a"), 1), event)
+        owner.envelope(ChangeAnswers(registration.id, "anna", sealed("cmd_a"), 1), event)
         for registration in (first, second)
     ]
     changes = await owner.decide(*commands)
     assert [result.outcome for result in changes.decisions] == [Outcome.ACCEPTED, Outcome.ACCEPTED]
-    await owner.decide(owner.ask(Cancel(second.id), event))
+    await owner.decide(owner.envelope(Cancel(second.id), event))
     refused = await owner.decide(owner.register(event, "anna"))
     assert refused.decisions[0].outcome is Outcome.REFUSED
-    await owner.decide(owner.ask(ChangeEvent(event_spec(), 3), event))
-    assert (await owner.registered(event, "anna")).status is RegistrationStatus.CONFIRMED
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(), 3), event))
+    assert (await owner.create_registration(event, "anna")).status is RegistrationStatus.CONFIRMED
 
 
 async def test_a_rejected_batch_leaves_the_partition_usable(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     with pytest.raises(Rejected):
-        await ledger.it.commit(by_hand(owner, decision(owner), pools=[PoolRow(event, "main", 1, 2)]))
-    assert (await owner.registered(event)).status is RegistrationStatus.CONFIRMED
+        await ledger.adapter.commit(
+            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", 1, 2)])
+        )
+    assert (await owner.create_registration(event)).status is RegistrationStatus.CONFIRMED
 
 
 async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(5)))
-    await owner.registered(event)
-    waiting = [await owner.registered(event) for _ in range(3)]
-    await owner.decide(owner.ask(Cancel(waiting[1].id), event))
-    loaded = await ledger.it.load(0, Needs(events={event, "evt_none"}))
+    await owner.create_registration(event)
+    waiting = [await owner.create_registration(event) for _ in range(3)]
+    await owner.decide(owner.envelope(Cancel(waiting[1].id), event))
+    loaded = await ledger.adapter.load(0, Needs(events={event, "evt_none"}))
     assert loaded.events["evt_none"] is None
     state = loaded.events[event]
     assert state is not None
@@ -420,8 +436,8 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Subje
         [(registration.arrival, registration.id) for registration in (waiting[0], waiting[2])]
     ]
     assert state.registrations == {registration.id: registration for registration in (waiting[0], waiting[2])}
-    await owner.decide(owner.ask(ChangeEvent(event_spec(1), state.event.version), event))
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(1), state.event.version), event))
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert state.event.spec.waitlist is None
     assert len(state.registrations) == 2, "disabling the waitlist keeps its registrations"
@@ -429,8 +445,8 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Subje
 
 async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[WholeLedger]):
     """Waitlisted tickets count as unpaid; cancelled tickets do not."""
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(11)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(11)))
     spec = event_spec(2, categories=(category("std", price_minor=100),), waitlist=Waitlist(5))
     event = await owner.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
     orders = [owner.register(event) for _ in range(4)]
@@ -438,22 +454,23 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[Who
         order.body = replace(order.body, origin=Origin("network", f"mailbox {index}"))
     paid, _, cancelled, _ = (await owner.decide(*orders)).registrations
     await owner.decide(
-        owner.ask(RecordPayment(paid.id, paid.person, 100), event), owner.ask(Cancel(cancelled.id), event)
+        owner.envelope(RecordPayment(paid.id, paid.person, 100), event),
+        owner.envelope(Cancel(cancelled.id), event),
     )
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert state.unpaid == {"network": 2, "mailbox 1": 1, "mailbox 3": 1}
 
 
 async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(APPROVAL)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     orders = [replace(owner.register(event, name), actor=Actor.REGISTRANT) for name in ("ada", "bob")]
     ada, _ = (await owner.decide(*orders)).registrations
-    _, added = [await owner.registered(event) for _ in range(2)]
-    await owner.decide(owner.ask(Approve(ada.id), event))
-    loaded = await ledger.it.load(0, Needs(events={event}, people={(event, "bob")}))
+    _, added = [await owner.create_registration(event) for _ in range(2)]
+    await owner.decide(owner.envelope(Approve(ada.id), event))
+    loaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "bob")}))
     state = loaded.events[event]
     assert state is not None
     assert (state.pools["main"].taken, state.counters.open_applications) == (1, 1)
@@ -462,25 +479,25 @@ async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Subjec
 
 
 async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     (ada,) = (await owner.decide(replace(owner.register(event, "ada"), actor=Actor.REGISTRANT))).registrations
-    await owner.decide(owner.ask(Decline(ada.id, ada.person), event))
-    _, added = [await owner.registered(event) for _ in range(2)]
-    await owner.decide(owner.ask(Approve(ada.id, ada.person), event))
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    await owner.decide(owner.envelope(Decline(ada.id, ada.person), event))
+    _, added = [await owner.create_registration(event) for _ in range(2)]
+    await owner.decide(owner.envelope(Approve(ada.id, ada.person), event))
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
 
 
 async def test_open_events_are_listed_by_their_end(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     late = await owner.create(replace(event_spec(slug="late"), ends_local="2040-01-01T00:00"))
     soon, closed = await owner.create(event_spec(slug="soon")), await owner.create(event_spec(slug="closed"))
-    await owner.decide(owner.ask(CloseEvent(), closed))
-    assert await ledger.it.open_event_ids(5) == [soon, late]
-    assert await ledger.it.open_event_ids(1) == [soon]
+    await owner.decide(owner.envelope(CloseEvent(), closed))
+    assert await ledger.adapter.open_event_ids(5) == [soon, late]
+    assert await ledger.adapter.open_event_ids(1) == [soon]
 
 
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
@@ -488,90 +505,90 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
 ):
     """The entry list keeps entries that were withdrawn after closing or are already drawn."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(APPROVAL)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     await owner.create(event_spec(slug="other", metadata=(("draw_pending", PENDING_DRAW),)))
     orders = [replace(owner.register(event), actor=Actor.REGISTRANT) for _ in range(7)]
     *entries, _ = (await owner.decide(*orders)).registrations
     await owner.decide(
-        *(owner.ask(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries)
+        *(owner.envelope(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries)
     )
     owner.now_ms += OPEN_FOR_MS
     for step in CloseDraw(), Cancel(entries[0].id), RevealDraw(SECRET), *[ContinuePromotions()] * 3:
-        assert [pending.id for pending in await ledger.it.pending_draws()] == [event]
+        assert [pending.id for pending in await ledger.adapter.pending_draws()] == [event]
         await owner.take_over()
-        await owner.decide(owner.ask(step, event))
-        assert sorted(await ledger.it.listed_entries(event)) == sorted(entry.id for entry in entries)
-    assert await ledger.it.pending_draws() == []
-    view = await ledger.it.event(event)
+        await owner.decide(owner.envelope(step, event))
+        assert sorted(await ledger.adapter.listed_entries(event)) == sorted(entry.id for entry in entries)
+    assert await ledger.adapter.pending_draws() == []
+    view = await ledger.adapter.event(event)
     assert view is not None
     assert view.event.draw is not None
     assert (view.event.draw.entries, view.event.draw.secret, view.waiting) == (6, SECRET, 4)
-    assert check_draws(await ledger.it.facts(0, 0, 100), lambda *_: False) == []
-    stored = await ledger.it.registrations(Filter(event, ACTIVE), -1, 9)
+    assert check_draws(await ledger.adapter.facts(0, 0, 100), lambda *_: False) == []
+    stored = await ledger.adapter.registrations(Filter(event, ACTIVE), -1, 9)
     places = [registration.entry and registration.entry.place for registration in stored]
     assert (len(places), places) == (5, sorted(places))
 
 
 async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: Subject[WholeLedger]):
     """A draw visits entries in random order, so each changed row costs a disk page."""
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(APPROVAL)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     orders = [replace(owner.register(event), actor=Actor.REGISTRANT) for _ in range(3)]
     entries = (await owner.decide(*orders)).registrations
     await owner.decide(
-        *(owner.ask(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries)
+        *(owner.envelope(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries)
     )
-    before = await rows(ledger.it, "seats")
+    before = await rows(ledger.adapter, "seats")
     owner.now_ms += OPEN_FOR_MS
     await owner.decide(
-        *(owner.ask(step, event) for step in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()))
+        *(owner.envelope(step, event) for step in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()))
     )
-    assert [row[1][3] for row in await rows(ledger.it, "seats") if row not in before] == ["confirmed"]
+    assert [row[1][3] for row in await rows(ledger.adapter, "seats") if row not in before] == ["confirmed"]
 
 
 async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verification(
     ledger: Subject[WholeLedger],
 ):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(APPROVAL)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(beacon=False, one_per_email=True))
     orders = [replace(owner.register(event, "ada"), actor=Actor.REGISTRANT) for _ in range(2)]
     entries = (await owner.decide(*orders)).registrations
-    await owner.decide(owner.ask(ChangeEvent(draw_spec(beacon=False), 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(draw_spec(beacon=False), 2), event))
     owner.now_ms += OPEN_FOR_MS
-    await owner.decide(*(owner.ask(VerifyEntry(entry.id, "ada", "ada"), event) for entry in entries))
+    await owner.decide(*(owner.envelope(VerifyEntry(entry.id, "ada", "ada"), event) for entry in entries))
     steps = CloseDraw(), RevealDraw(SECRET), ContinuePromotions()
-    changes = await owner.decide(*(owner.ask(step, event) for step in steps))
+    changes = await owner.decide(*(owner.envelope(step, event) for step in steps))
     assert [registration.status for registration in changes.registrations] == ["confirmed"] * 2
 
 
 async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    before = await rows(ledger.it)
-    loaded = await ledger.it.load(0, Needs(events={event}, people={(event, "anna")}))
+    before = await rows(ledger.adapter)
+    loaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "anna")}))
     state = loaded.events[event]
     assert state is not None
     state.pools["main"].taken = 7
     state.code_uses["x"] = 1
     loaded.people[event, "anna"].seats = 9
-    reloaded = await ledger.it.load(0, Needs(events={event}, people={(event, "anna")}))
+    reloaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "anna")}))
     assert reloaded.people[event, "anna"] == Person()
-    assert await rows(ledger.it) == before
+    assert await rows(ledger.adapter) == before
 
 
 async def test_load_returns_requested_commands_slugs_registrations_people_and_tickets(
     ledger: Subject[WholeLedger],
 ):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     command = owner.register(event, "anna", "std", "std")
     (registration,) = (await owner.decide(command)).registrations
-    cancelled = await owner.registered(event, "anna")
-    await owner.decide(owner.ask(Cancel(cancelled.id), event), command)
+    cancelled = await owner.create_registration(event, "anna")
+    await owner.decide(owner.envelope(Cancel(cancelled.id), event), command)
     needs = Needs(
         commands={command.id, "cmd_none"},
         events={event},
@@ -580,7 +597,7 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
         people={(event, "anna"), (event, "nobody"), ("evt_none", "anna")},
         seats={(event, 2), (event, 99)},
     )
-    loaded = await ledger.it.load(0, needs)
+    loaded = await ledger.adapter.load(0, needs)
     assert list(loaded.decided) == [command.id]
     assert loaded.decided[command.id].outcome is Outcome.ACCEPTED
     assert loaded.slugs == {("org_1", "conf"): event, ("org_1", "none"): None}
@@ -602,63 +619,67 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
 
 
 async def test_transferred_registration_counts_for_its_current_holder(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    first = await owner.registered(event, "anna", "std", "std")
+    first = await owner.create_registration(event, "anna", "std", "std")
 
     async def counts_of(person: str) -> Person:
-        loaded = await ledger.it.load(0, Needs(people={(event, person)}))
+        loaded = await ledger.adapter.load(0, Needs(people={(event, person)}))
         return loaded.people[event, person]
 
-    transfer = owner.ask(Transfer(first.id, "berta", sealed("cmd_b")), event)
-    ticket_transfer = owner.ask(Transfer(first.id, "carla", sealed("cmd_c"), first.seats[0].number), event)
+    transfer = owner.envelope(Transfer(first.id, "berta", sealed("cmd_b")), event)
+    ticket_transfer = owner.envelope(
+        Transfer(first.id, "carla", sealed("cmd_c"), first.seats[0].number), event
+    )
     await owner.decide(transfer, ticket_transfer)
     assert (await counts_of("anna"), await counts_of("berta"), await counts_of("carla")) == (
         Person(),
         Person(1, 2),
         Person(),
     )
-    await owner.decide(owner.ask(Transfer(first.id, "anna", sealed("cmd_a")), event))
-    await owner.decide(owner.ask(Cancel(first.id, first.seats[1].number), event))
+    await owner.decide(owner.envelope(Transfer(first.id, "anna", sealed("cmd_a")), event))
+    await owner.decide(owner.envelope(Cancel(first.id, first.seats[1].number), event))
     assert (await counts_of("anna"), await counts_of("berta")) == (Person(1, 1), Person())
 
 
 async def test_facts_are_paged_by_sequence_number(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     changes = await owner.decide(*(owner.register(event) for _ in range(5)))
-    assert [fact.seq for fact in await ledger.it.facts(0, 0, 3)] == [1, 2, 3]
-    assert await ledger.it.facts(0, 2, 10) == changes.facts
-    assert await ledger.it.facts(0, 7, 10) == []
-    assert await ledger.it.facts(1, 0, 10) == []
+    assert [fact.seq for fact in await ledger.adapter.facts(0, 0, 3)] == [1, 2, 3]
+    assert await ledger.adapter.facts(0, 2, 10) == changes.facts
+    assert await ledger.adapter.facts(0, 7, 10) == []
+    assert await ledger.adapter.facts(1, 0, 10) == []
 
 
 async def test_relayed_position_never_decreases(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     await owner.create()
     for seq, expected in ((2, 2), (1, 2)):
-        await ledger.it.relayed(0, TERM, seq)
-        head = await ledger.it.head(0)
+        await ledger.adapter.relayed(0, TERM, seq)
+        head = await ledger.adapter.head(0)
         assert head is not None and head.relayed_seq == expected
 
 
 async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     ledger: Subject[WholeLedger], clock: ManualClock
 ):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     clock.ms += 1_000
     commit_ms = clock.ms
     changes = await owner.decide(owner.register(event), b"garbage", owner.register(event))
     seqs = [fact.seq for fact in changes.facts]
-    assert await ledger.it.times(0, 2, seqs[0]) == (commit_ms, None)
-    await ledger.it.relayed(0, TERM, seqs[0] - 1)
-    await ledger.it.relayed(0, TERM, seqs[-1], [(seqs[0], commit_ms + 5), (seqs[-1], commit_ms + 7)])
+    assert await ledger.adapter.times(0, 2, seqs[0]) == (commit_ms, None)
+    await ledger.adapter.relayed(0, TERM, seqs[0] - 1)
+    await ledger.adapter.relayed(0, TERM, seqs[-1], [(seqs[0], commit_ms + 5), (seqs[-1], commit_ms + 7)])
     clock.ms += 1_000
     await owner.decide(owner.register(event))
-    before = await rows(ledger.it)
-    await ledger.it.relayed(0, TERM, seqs[-1] + 1, [(seqs[-1], commit_ms + 8), (seqs[-1] + 1, commit_ms + 9)])
-    assert await rows(ledger.it) == before
+    before = await rows(ledger.adapter)
+    await ledger.adapter.relayed(
+        0, TERM, seqs[-1] + 1, [(seqs[-1], commit_ms + 8), (seqs[-1] + 1, commit_ms + 9)]
+    )
+    assert await rows(ledger.adapter) == before
     for offset, seq, expected in (
         (0, 1, (commit_ms - 1_000, None)),
         (1, seqs[0] - 1, (commit_ms - 1_000, None)),
@@ -668,73 +689,77 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
         (5, seqs[-1] + 1, (commit_ms + 1_000, commit_ms + 9)),
         (6, seqs[-1] + 2, (None, None)),
     ):
-        assert await ledger.it.times(0, offset, seq) == expected, offset
-    assert await ledger.it.times(1, 2, seqs[0]) == (None, None)
+        assert await ledger.adapter.times(0, offset, seq) == expected, offset
+    assert await ledger.adapter.times(1, 2, seqs[0]) == (None, None)
 
 
 async def test_hold_is_due_only_after_its_full_duration_since_commit(
     ledger: Subject[WholeLedger], clock: ManualClock
 ):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
     clock.ms = owner.now_ms + 30_000  # decided half a minute after it was asked for
-    held = await owner.registered(event)
+    held = await owner.create_registration(event)
     deadline = owner.now_ms + 60_000
     assert held.hold_deadline_ms == deadline
     due = Due("org_1", event, held.id, 1, deadline)
     clock.ms = owner.now_ms + 60_001
-    assert await ledger.it.due(0, clock.ms, 10) == []
-    await owner.decide(owner.ask(ChangeAnswers(held.id, held.person, sealed("cmd_a"), 1), event))
+    assert await ledger.adapter.due(0, clock.ms, 10) == []
+    await owner.decide(owner.envelope(ChangeAnswers(held.id, held.person, sealed("cmd_a"), 1), event))
     clock.ms = owner.now_ms + 90_000
-    assert await ledger.it.due(0, clock.ms, 10) == [due]
-    assert await ledger.it.due(0, deadline, 10) == []
-    assert await ledger.it.due(1, clock.ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, 10) == [due]
+    assert await ledger.adapter.due(0, deadline, 10) == []
+    assert await ledger.adapter.due(1, clock.ms, 10) == []
 
 
 async def test_holds_after_finds_holds_created_while_log_time_was_ahead(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
-    await owner.registered(event)
+    await owner.create_registration(event)
     now_ms = owner.now_ms
     owner.now_ms += 86_400_000
-    first, second = await owner.registered(event), await owner.registered(event)
-    await owner.decide(owner.ask(ConfirmHold((await owner.registered(event)).id), event))
+    first, second = await owner.create_registration(event), await owner.create_registration(event)
+    await owner.decide(owner.envelope(ConfirmHold((await owner.create_registration(event)).id), event))
     deadline_ms = owner.now_ms + 60_000
     expected = [
         Due("org_1", event, registration, 1, deadline_ms) for registration in sorted((first.id, second.id))
     ]
-    assert await ledger.it.holds_after(0, now_ms, 10) == expected
-    assert await ledger.it.holds_after(0, now_ms, 1) == expected[:1]
+    assert await ledger.adapter.holds_after(0, now_ms, 10) == expected
+    assert await ledger.adapter.holds_after(0, now_ms, 1) == expected[:1]
     assert (
-        await ledger.it.holds_after(0, owner.now_ms, 10) == await ledger.it.holds_after(1, now_ms, 10) == []
+        await ledger.adapter.holds_after(0, owner.now_ms, 10)
+        == await ledger.adapter.holds_after(1, now_ms, 10)
+        == []
     )
 
 
 async def test_hold_extension_counts_from_its_own_commit(ledger: Subject[WholeLedger], clock: ManualClock):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
     clock.ms = owner.now_ms
-    held, cancelled = await owner.registered(event), await owner.registered(event)
+    held, cancelled = await owner.create_registration(event), await owner.create_registration(event)
     owner.now_ms += 10_000
     clock.ms += 20_000
-    await owner.decide(owner.ask(ExtendHold(held.id, 100), event), owner.ask(Cancel(cancelled.id), event))
+    await owner.decide(
+        owner.envelope(ExtendHold(held.id, 100), event), owner.envelope(Cancel(cancelled.id), event)
+    )
     clock.ms += 99_999
-    assert await ledger.it.due(0, FAR_MS - 1, 10) == [Due("org_1", event, "", 0, event_spec().ends_ms())]
+    assert await ledger.adapter.due(0, FAR_MS - 1, 10) == [Due("org_1", event, "", 0, event_spec().ends_ms())]
     clock.ms += 1
-    due = await ledger.it.due(0, FAR_MS - 1, 10)
+    due = await ledger.adapter.due(0, FAR_MS - 1, 10)
     assert [(timer.registration, timer.hold_number) for timer in due] == [(held.id, 2), ("", 0)]
-    assert await ledger.it.due(0, FAR_MS, 1) == due[:1]
+    assert await ledger.adapter.due(0, FAR_MS, 1) == due[:1]
 
 
 async def test_open_and_closed_events_are_due_after_their_end(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     opened = await owner.create(event_spec(slug="a"))
     closed = await owner.create(event_spec(slug="b"))
-    await owner.decide(owner.ask(CloseEvent(), closed))
-    await owner.decide(owner.ask(CreateEvent(event_spec(slug="c"), "key_hash")))
+    await owner.decide(owner.envelope(CloseEvent(), closed))
+    await owner.decide(owner.envelope(CreateEvent(event_spec(slug="c"), "key_hash")))
     ends_ms = event_spec().ends_ms()
-    assert await ledger.it.due(0, ends_ms, 10) == []
-    assert await ledger.it.due(0, ends_ms + 1, 10) == [
+    assert await ledger.adapter.due(0, ends_ms, 10) == []
+    assert await ledger.adapter.due(0, ends_ms + 1, 10) == [
         Due("org_1", event, "", 0, ends_ms) for event in sorted((opened, closed))
     ]
 
@@ -743,68 +768,68 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
     ledger: Subject[WholeLedger], clock: ManualClock
 ):
     """Holds sort first, so that a full page delays the end of the event rather than its holds."""
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     holds = Holds(60 * 24 * 3600)
     ended, ongoing = [await owner.create(event_spec(slug=slug, holds=holds)) for slug in ("a", "b")]
     clock.ms = owner.now_ms
-    held, confirmed = await owner.registered(ended), await owner.registered(ended)
-    await owner.registered(ongoing)
+    held, confirmed = await owner.create_registration(ended), await owner.create_registration(ended)
+    await owner.create_registration(ongoing)
     moved = event_spec(slug="a", holds=holds, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
-    view = await ledger.it.event(ended)
+    view = await ledger.adapter.event(ended)
     assert view is not None
-    await owner.decide(owner.ask(ChangeEvent(moved, view.event.version), ended))
-    await owner.decide(owner.ask(ConfirmHold(confirmed.id), ended))
+    await owner.decide(owner.envelope(ChangeEvent(moved, view.event.version), ended))
+    await owner.decide(owner.envelope(ConfirmHold(confirmed.id), ended))
     clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
-    assert await ledger.it.due(0, ends_ms, 10, outlasting=True) == []
+    assert await ledger.adapter.due(0, ends_ms, 10, outlasting=True) == []
     expected = [Due("org_1", ended, held.id, 1, ends_ms - 1), Due("org_1", ended, "", 0, ends_ms)]
-    assert await ledger.it.due(0, ends_ms + 1, 10, outlasting=True) == expected
-    assert await ledger.it.due(0, ends_ms + 1, 1, outlasting=True) == expected[:1]
-    assert await ledger.it.due(0, ends_ms + 1, 10) == expected[1:]
+    assert await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True) == expected
+    assert await ledger.adapter.due(0, ends_ms + 1, 1, outlasting=True) == expected[:1]
+    assert await ledger.adapter.due(0, ends_ms + 1, 10) == expected[1:]
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
     ledger: Subject[WholeLedger],
 ):
-    owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(Since.REMINDERS)))
+    owner = await gateway(ledger.adapter)
+    await owner.decide(owner.envelope(AdoptRules(Since.REMINDERS)))
     event = await owner.create(event_spec(slug="a", reminders=(48, 1)))
     await owner.create(event_spec(slug="b", reminders=()))
-    await owner.decide(owner.ask(CreateEvent(event_spec(slug="c"), "key_hash")))
+    await owner.decide(owner.envelope(CreateEvent(event_spec(slug="c"), "key_hash")))
     cancelled = await owner.create(event_spec(slug="d"))
-    await owner.decide(owner.ask(CancelEvent(), cancelled))
+    await owner.decide(owner.envelope(CancelEvent(), cancelled))
     starts_ms = event_spec().starts_ms()
     two_days_ms, hour_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
     due = [Due("org_1", event, "", 0, two_days_ms, True)]
-    assert await ledger.it.due(0, two_days_ms, 10) == []
-    assert await ledger.it.due(0, two_days_ms + 1, 10) == due
-    assert await ledger.it.due(0, starts_ms - 1, 10) == due
-    assert await ledger.it.due(0, starts_ms - 1, 10, reminders=False) == []
-    assert await ledger.it.due(0, starts_ms, 10) == []
-    assert await ledger.it.due(1, two_days_ms + 1, 10) == []
+    assert await ledger.adapter.due(0, two_days_ms, 10) == []
+    assert await ledger.adapter.due(0, two_days_ms + 1, 10) == due
+    assert await ledger.adapter.due(0, starts_ms - 1, 10) == due
+    assert await ledger.adapter.due(0, starts_ms - 1, 10, reminders=False) == []
+    assert await ledger.adapter.due(0, starts_ms, 10) == []
+    assert await ledger.adapter.due(1, two_days_ms + 1, 10) == []
     owner.now_ms = two_days_ms + 5
-    changes = await owner.decide(owner.ask(Remind(), event))
+    changes = await owner.decide(owner.envelope(Remind(), event))
     assert [numbered.fact.kind for numbered in changes.facts] == [FactKind.EVENT_REMINDED]
-    view = await ledger.it.event(event)
+    view = await ledger.adapter.event(event)
     assert view is not None and view.event.reminded_ms == two_days_ms + 5
-    assert await ledger.it.due(0, hour_ms, 10) == []
-    assert await ledger.it.due(0, hour_ms + 1, 10) == [Due("org_1", event, "", 0, hour_ms, True)]
+    assert await ledger.adapter.due(0, hour_ms, 10) == []
+    assert await ledger.adapter.due(0, hour_ms + 1, 10) == [Due("org_1", event, "", 0, hour_ms, True)]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
-    await owner.decide(owner.ask(ChangeEvent(later, view.event.version), event))
-    assert await ledger.it.due(0, hour_ms + 1, 10) == []
+    await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
+    assert await ledger.adapter.due(0, hour_ms + 1, 10) == []
     hours_ms = hour_ms + 2 * 3_600_000
-    assert await ledger.it.due(0, hours_ms + 1, 10) == [Due("org_1", event, "", 0, hours_ms, True)]
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    assert await ledger.adapter.due(0, hours_ms + 1, 10) == [Due("org_1", event, "", 0, hours_ms, True)]
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None and state.event.reminded_ms == two_days_ms + 5
-    await owner.decide(owner.ask(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
+    await owner.decide(owner.envelope(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
     moved = await owner.decide(
-        owner.ask(ChangeEvent(event_spec(slug="a"), state.event.version, "Sorry"), event)
+        owner.envelope(ChangeEvent(event_spec(slug="a"), state.event.version, "Sorry"), event)
     )
-    view = await ledger.it.event(event)
+    view = await ledger.adapter.event(event)
     assert view is not None and view.event.changes and view.event == moved.facts[0].fact.event_after
 
 
 async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(2))
     other = await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
@@ -813,26 +838,26 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Subj
     full = owner.register(event, "anna", "std", "std", "std")
     await owner.decide(
         first,
-        owner.ask(ChangeAnswers(registration.id, "anna", payloads[0], 1), event),
+        owner.envelope(ChangeAnswers(registration.id, "anna", payloads[0], 1), event),
         full,
-        owner.ask(Transfer(registration.id, "berta", payloads[1]), event),
+        owner.envelope(Transfer(registration.id, "berta", payloads[1]), event),
         owner.register(event, "carla"),
         owner.register(other, "anna"),
     )
     await owner.decide(
-        owner.ask(Transfer(registration.id, "anna", payloads[2], registration.seats[0].number), event)
+        owner.envelope(Transfer(registration.id, "anna", payloads[2], registration.seats[0].number), event)
     )
     offset = owner.state.next_offset
     await owner.decide(owner.register(event, "anna"))
     expected = [first.box.key_id, payloads[0].key_id, full.box.key_id, payloads[2].key_id]  # type: ignore[union-attr]  # they have boxes
-    assert await ledger.it.keys_of(event, "anna", offset) == expected
-    assert await ledger.it.keys_of(event, "anna", offset - 1) == expected[:3]
-    assert await ledger.it.keys_of(event, "berta", offset) == [payloads[1].key_id]
-    assert await ledger.it.keys_of("evt_none", "anna", offset) == []
+    assert await ledger.adapter.keys_of(event, "anna", offset) == expected
+    assert await ledger.adapter.keys_of(event, "anna", offset - 1) == expected[:3]
+    assert await ledger.adapter.keys_of(event, "berta", offset) == [payloads[1].key_id]
+    assert await ledger.adapter.keys_of("evt_none", "anna", offset) == []
 
 
 async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
     refused = [owner.register(event) for _ in range(3)]
@@ -843,24 +868,24 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(ledge
     await owner.decide(owner.register(event))
     keys = [envelope.box.key_id for envelope in (duplicate, *refused) if envelope.box is not None]
     unused = list(zip(range(3, 7), keys, strict=True))
-    assert await swept_keys(ledger.it, 0, -1, start_ms + 1, 10) == unused
-    assert await swept_keys(ledger.it, 0, -1, start_ms + 1, 2) == unused[:2]
-    assert await swept_keys(ledger.it, 0, 4, start_ms + 1, 10) == unused[2:]
-    assert await swept_keys(ledger.it, 0, -1, start_ms, 10) == []
-    assert await swept_keys(ledger.it, 1, -1, FAR_MS, 10) == []
+    assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 10) == unused
+    assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 2) == unused[:2]
+    assert await swept_keys(ledger.adapter, 0, 4, start_ms + 1, 10) == unused[2:]
+    assert await swept_keys(ledger.adapter, 0, -1, start_ms, 10) == []
+    assert await swept_keys(ledger.adapter, 1, -1, FAR_MS, 10) == []
 
 
 async def test_check_in_time_is_stored_in_the_ticket_row(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    first = await owner.registered(event, "anna")
-    await owner.decide(owner.ask(CheckIn(1, 1, "scan"), event, Actor.ORGANIZER))
-    (row,) = await rows(ledger.it, "seats")
+    first = await owner.create_registration(event, "anna")
+    await owner.decide(owner.envelope(CheckIn(1, 1, "scan"), event, Actor.ORGANIZER))
+    (row,) = await rows(ledger.adapter, "seats")
     assert row[1] == (event, 1, first.id, "confirmed", "std", 0, "EUR", 1, owner.now_ms)
 
 
 async def test_partitions_commit_concurrently(ledger: Subject[WholeLedger]):
-    owners = [await gateway(ledger.it, partition) for partition in range(4)]
+    owners = [await gateway(ledger.adapter, partition) for partition in range(4)]
 
     async def work(owner: CommandGateway) -> str:
         event = await owner.create(event_spec(slug=f"conf-{owner.partition}"))
@@ -870,109 +895,109 @@ async def test_partitions_commit_concurrently(ledger: Subject[WholeLedger]):
 
     events = await asyncio.gather(*map(work, owners))
     for partition, event in enumerate(events):
-        view = await ledger.it.event(event)
+        view = await ledger.adapter.event(event)
         assert view is not None
         assert (view.partition, view.pools[0].taken, view.next_offset) == (partition, 10, 17)
 
 
 async def test_cancelled_commit_is_atomic(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     changes = await owner.prepare(*(owner.register(event) for _ in range(5)))
-    committing = asyncio.create_task(ledger.it.commit(changes))
+    committing = asyncio.create_task(ledger.adapter.commit(changes))
     await asyncio.sleep(0)
     committing.cancel()
     await asyncio.gather(committing, return_exceptions=True)
-    head = await ledger.it.head(0)
+    head = await ledger.adapter.head(0)
     assert head is not None
     if head.next_offset == changes.old_offset:
-        await ledger.it.commit(changes)
-    assert len(await rows(ledger.it, "registrations")) == len(await rows(ledger.it, "seats")) == 5
+        await ledger.adapter.commit(changes)
+    assert len(await rows(ledger.adapter, "registrations")) == len(await rows(ledger.adapter, "seats")) == 5
     assert (await owner.take_over()).next_offset == changes.new_offset
-    await owner.registered(event)
+    await owner.create_registration(event)
 
 
 async def test_closed_ledger_raises_unavailable(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     changes = await owner.prepare(b"garbage")
-    await ledger.it.close()
-    await ledger.it.close()
+    await ledger.adapter.close()
+    await ledger.adapter.close()
     for call in (
-        ledger.it.commit(changes),
-        ledger.it.head(0),
-        ledger.it.load(0, Needs(commands={"cmd"})),
-        ledger.it.relayed(0, TERM, 1),
-        ledger.it.take_over(0, TERM, "me", LOG),
-        ledger.it.due(0, 1, 1),
+        ledger.adapter.commit(changes),
+        ledger.adapter.head(0),
+        ledger.adapter.load(0, Needs(commands={"cmd"})),
+        ledger.adapter.relayed(0, TERM, 1),
+        ledger.adapter.take_over(0, TERM, "me", LOG),
+        ledger.adapter.due(0, 1, 1),
     ):
         with pytest.raises(Unavailable):
             await call
 
 
 async def test_committed_batches_survive_a_reopening(lasting_ledger: Subject[WholeLedger]):
-    owner = await gateway(lasting_ledger.it)
+    owner = await gateway(lasting_ledger.adapter)
     event = await owner.create(event_spec(3, waitlist=Waitlist(5), holds=Holds(60)))
     for _ in range(5):
-        await owner.registered(event)
-    await lasting_ledger.it.relayed(0, TERM, 3)
-    before = await rows(lasting_ledger.it)
+        await owner.create_registration(event)
+    await lasting_ledger.adapter.relayed(0, TERM, 3)
+    before = await rows(lasting_ledger.adapter)
     owner.ledger = await lasting_ledger.reopen()
     assert await rows(owner.ledger) == before
     with pytest.raises(Fenced):
         await owner.ledger.take_over(0, Term(1, 0), "me", LOG)
     assert (await owner.take_over()).relayed_seq == 3
-    assert (await owner.registered(event)).status is RegistrationStatus.WAITLISTED
+    assert (await owner.create_registration(event)).status is RegistrationStatus.WAITLISTED
 
 
 async def test_takeover_by_another_process_fences_the_first(lasting_ledger: Subject[WholeLedger]):
-    owner = await gateway(lasting_ledger.it)
+    owner = await gateway(lasting_ledger.adapter)
     event = await owner.create()
     late = await owner.prepare(owner.register(event))
     successor = await lasting_ledger.another()
     await gateway(successor, term=Term(1, 2), owner="you")
     with pytest.raises(Fenced):
-        await lasting_ledger.it.commit(late)
+        await lasting_ledger.adapter.commit(late)
     assert await rows(successor, "registrations") == []
 
 
 async def test_accepted_erasures_are_listed_in_pages(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    await owner.registered(event, "anna")
+    await owner.create_registration(event, "anna")
     for person in ("anna", "berta"):
-        await owner.decide(owner.ask(ErasePerson(person), event))
-    await owner.decide(owner.ask(ErasePerson("carla"), "evt_nobody"))
-    first, second = await ledger.it.erasures(0, -1, 10)
+        await owner.decide(owner.envelope(ErasePerson(person), event))
+    await owner.decide(owner.envelope(ErasePerson("carla"), "evt_nobody"))
+    first, second = await ledger.adapter.erasures(0, -1, 10)
     assert [first[1:], second[1:]] == [(event, "anna"), (event, "berta")]
-    assert await ledger.it.erasures(0, -1, 1) == [first]
-    assert await ledger.it.erasures(0, first[0], 10) == [second]
-    assert await ledger.it.erasures(1, -1, 10) == []
+    assert await ledger.adapter.erasures(0, -1, 1) == [first]
+    assert await ledger.adapter.erasures(0, first[0], 10) == [second]
+    assert await ledger.adapter.erasures(1, -1, 10) == []
 
 
 async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    await owner.registered(event)
-    before = await ledger.it.head(0)
+    await owner.create_registration(event)
+    before = await ledger.adapter.head(0)
     assert before is not None
     new_log = LogIdentity("log-2", 4, 1)
     with pytest.raises(Mismatch):
-        await ledger.it.take_over(0, Term(2, 1), "me", new_log)
+        await ledger.adapter.take_over(0, Term(2, 1), "me", new_log)
     with pytest.raises(Fenced):
-        await ledger.it.rebind(0, Term(0, 9), "you", new_log)
+        await ledger.adapter.rebind(0, Term(0, 9), "you", new_log)
     with pytest.raises(Rejected):
-        await ledger.it.rebind(0, Term(2, 1), "me", LogIdentity("log-2", 4, 0))
-    head = await ledger.it.rebind(0, Term(2, 1), "me", new_log)
+        await ledger.adapter.rebind(0, Term(2, 1), "me", LogIdentity("log-2", 4, 0))
+    head = await ledger.adapter.rebind(0, Term(2, 1), "me", new_log)
     assert (head.topic_id, head.next_offset, head.last_hash) == ("log-2", first_offset(1), "")
     assert (head.next_seq, head.log_time_ms) == (before.next_seq, before.log_time_ms)
-    new_head = await ledger.it.rebind(2, Term(2, 2), "me", new_log)
+    new_head = await ledger.adapter.rebind(2, Term(2, 2), "me", new_log)
     assert (new_head.partition, new_head.next_offset, new_head.next_seq) == (2, first_offset(1), 1)
-    successor = CommandGateway(ledger.it, term=Term(2, 1), asked=100)
+    successor = CommandGateway(ledger.adapter, term=Term(2, 1), asked=100)
     successor.state = replace(
         successor.state, next_offset=first_offset(1), next_seq=head.next_seq, generation=1
     )
-    registration = await successor.registered(event)
+    registration = await successor.create_registration(event)
     assert split_arrival(registration.arrival) == (1, first_offset(1))
-    after = await ledger.it.rebind(0, Term(2, 3), "me", new_log)
+    after = await ledger.adapter.rebind(0, Term(2, 3), "me", new_log)
     assert after.next_offset == first_offset(1) + 1
-    assert (await ledger.it.take_over(0, Term(2, 4), "me", new_log)).next_offset == after.next_offset
+    assert (await ledger.adapter.take_over(0, Term(2, 4), "me", new_log)).next_offset == after.next_offset

@@ -19,9 +19,9 @@ from veltrix.ports.log import Log, Record
 
 
 async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock: ManualClock):
-    first = await log.it.append(0, Record(b"\x00one", "trace", "somebody"))
+    first = await log.adapter.append(0, Record(b"\x00one", "trace", "somebody"))
     clock.ms += 5
-    second = await log.it.append(0, Record(b""))
+    second = await log.adapter.append(0, Record(b""))
     assert (first.partition, first.offset) == (0, 0)
     assert (second.partition, second.offset) == (0, 1)
     if log.entry.own_clock:
@@ -29,7 +29,7 @@ async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock
         assert first.append_ms <= second.append_ms
     else:
         assert (first.append_ms, second.append_ms) == (clock.ms - 5, clock.ms)
-    first_read, second_read = await log.it.read(0, 0, 10, 0)
+    first_read, second_read = await log.adapter.read(0, 0, 10, 0)
     assert (first_read.offset, first_read.value, first_read.trace, first_read.reply_to) == (
         0,
         b"\x00one",
@@ -47,19 +47,19 @@ async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock
 
 async def test_each_partition_has_its_own_offsets(log: Subject[Log]):
     for number in range(3):
-        await log.it.append(number % 2, Record(b"%d" % number))
-    assert await values(log.it, 0) == [b"0", b"2"]
-    assert await values(log.it, 1) == [b"1"]
-    assert [await log.it.bounds(partition) for partition in (0, 1)] == [(0, 2), (0, 1)]
+        await log.adapter.append(number % 2, Record(b"%d" % number))
+    assert await values(log.adapter, 0) == [b"0", b"2"]
+    assert await values(log.adapter, 1) == [b"1"]
+    assert [await log.adapter.bounds(partition) for partition in (0, 1)] == [(0, 2), (0, 1)]
 
 
 async def test_concurrent_appends_get_gapless_offsets(log: Subject[Log]):
     sent = records(3 * limits.APPEND_BATCH_MAX)
-    appended = await asyncio.gather(*(log.it.append(0, record) for record in sent))
+    appended = await asyncio.gather(*(log.adapter.append(0, record) for record in sent))
     assert sorted(ack.offset for ack in appended) == list(range(len(sent)))
     by_offset: dict[int, bytes] = {}
     offset = 0
-    while page := await log.it.read(0, offset, 500, 0):
+    while page := await log.adapter.read(0, offset, 500, 0):
         by_offset |= {record.offset: record.value for record in page}
         offset = page[-1].offset + 1
     assert [by_offset[ack.offset] for ack in appended] == [record.value for record in sent]
@@ -68,7 +68,7 @@ async def test_concurrent_appends_get_gapless_offsets(log: Subject[Log]):
 async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: Subject[Log]):
 
     async def caller(name: int) -> list[int]:
-        return [(await log.it.append(0, Record(b"%d" % name))).offset for _ in range(20)]
+        return [(await log.adapter.append(0, Record(b"%d" % name))).offset for _ in range(20)]
 
     for offsets in await asyncio.gather(*map(caller, range(10))):
         assert offsets == sorted(offsets)
@@ -77,54 +77,54 @@ async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: Sub
 async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_record(log: Subject[Log]):
     large = b"x" * limits.RECORD_MAX_BYTES
     count = limits.READ_BATCH_MAX_BYTES // len(large) + 2
-    await asyncio.gather(*(log.it.append(0, Record(large)) for _ in range(count)))
-    assert len(await log.it.read(0, 0, 7, 0)) == 7
-    page = await log.it.read(0, 0, 10_000, 0)
+    await asyncio.gather(*(log.adapter.append(0, Record(large)) for _ in range(count)))
+    assert len(await log.adapter.read(0, 0, 7, 0)) == 7
+    page = await log.adapter.read(0, 0, 10_000, 0)
     assert 1 <= len(page) < count
     assert sum(len(record.value) for record in page) <= limits.READ_BATCH_MAX_BYTES
-    await log.it.append(1, Record(b"y" * limits.READ_BATCH_MAX_BYTES))
-    assert len(await log.it.read(1, 0, 10, 0)) == 1
+    await log.adapter.append(1, Record(b"y" * limits.READ_BATCH_MAX_BYTES))
+    assert len(await log.adapter.read(1, 0, 10, 0)) == 1
 
 
 async def test_read_at_the_end_waits_for_an_append_or_times_out(log: Subject[Log]):
-    assert await log.it.read(0, 0, 10, 0.01) == []
-    reading = asyncio.create_task(log.it.read(0, 0, 10, 60))
-    other_partition = asyncio.create_task(log.it.read(1, 0, 10, 60))
+    assert await log.adapter.read(0, 0, 10, 0.01) == []
+    reading = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
+    other_partition = asyncio.create_task(log.adapter.read(1, 0, 10, 60))
     await asyncio.sleep(0)
-    await log.it.append(0, Record(b"now"))
+    await log.adapter.append(0, Record(b"now"))
     assert [record.value for record in await reading] == [b"now"]
     assert not other_partition.done()
     other_partition.cancel()
 
 
 async def test_reading_outside_the_log_raises_mismatch(log: Subject[Log]):
-    await log.it.append(0, Record(b"only"))
-    assert await log.it.read(0, 1, 10, 0) == []
+    await log.adapter.append(0, Record(b"only"))
+    assert await log.adapter.read(0, 1, 10, 0) == []
     for offset in (-1, 2, 100):
         with pytest.raises(Mismatch, match="restore") as raised:
-            await log.it.read(0, offset, 10, 0)
+            await log.adapter.read(0, offset, 10, 0)
         assert isinstance(raised.value, LogBehind) is (offset > 0), "a short log may only be lagging"
 
 
 async def test_invalid_record_or_partition_is_rejected(log: Subject[Log]):
     with pytest.raises(Rejected, match="too large"):
-        await log.it.append(0, Record(b"x" * (limits.READ_BATCH_MAX_BYTES + 1)))
+        await log.adapter.append(0, Record(b"x" * (limits.READ_BATCH_MAX_BYTES + 1)))
     with pytest.raises(Rejected, match="not valid text"):
-        await log.it.append(0, Record(b"value", "\ud800"))
+        await log.adapter.append(0, Record(b"value", "\ud800"))
     for partition in (-1, 2):
         with pytest.raises(Rejected, match="no partition"):
-            await log.it.append(partition, Record(b"nowhere"))
-    assert [await log.it.bounds(partition) for partition in (0, 1)] == [(0, 0), (0, 0)]
+            await log.adapter.append(partition, Record(b"nowhere"))
+    assert [await log.adapter.bounds(partition) for partition in (0, 1)] == [(0, 0), (0, 0)]
 
 
 async def test_cancelled_append_does_not_affect_other_appends(log: Subject[Log]):
-    appends = [asyncio.create_task(log.it.append(0, record)) for record in records(50)]
+    appends = [asyncio.create_task(log.adapter.append(0, record)) for record in records(50)]
     await asyncio.sleep(0)
     for append in appends[::3]:
         append.cancel()
     results = await asyncio.gather(*appends, return_exceptions=True)
-    last = await log.it.append(0, Record(b"last"))
-    stored = await log.it.read(0, 0, 1_000, 0)
+    last = await log.adapter.append(0, Record(b"last"))
+    stored = await log.adapter.read(0, 0, 1_000, 0)
     assert [record.offset for record in stored] == list(range(len(stored)))
     assert stored[-1].offset == last.offset
     for number, result in enumerate(results):
@@ -133,40 +133,40 @@ async def test_cancelled_append_does_not_affect_other_appends(log: Subject[Log])
 
 
 async def test_cancelled_read_does_not_affect_other_readers(log: Subject[Log]):
-    reads = [asyncio.create_task(log.it.read(0, 0, 10, 60)) for _ in range(2)]
+    reads = [asyncio.create_task(log.adapter.read(0, 0, 10, 60)) for _ in range(2)]
     await asyncio.sleep(0)
     reads[0].cancel()
-    await log.it.append(0, Record(b"now"))
+    await log.adapter.append(0, Record(b"now"))
     assert len(await reads[1]) == 1
 
 
 async def test_closing_completes_pending_appends(lasting_log: Subject[Log]):
-    appends = [asyncio.create_task(lasting_log.it.append(0, record)) for record in records(20)]
+    appends = [asyncio.create_task(lasting_log.adapter.append(0, record)) for record in records(20)]
     await asyncio.sleep(0)
-    await lasting_log.it.close()
+    await lasting_log.adapter.close()
     assert len(await asyncio.gather(*appends)) == 20
     with pytest.raises(Unavailable):
-        await lasting_log.it.append(0, Record(b"late"))
+        await lasting_log.adapter.append(0, Record(b"late"))
     assert await values(await lasting_log.reopen()) == [record.value for record in records(20)]
 
 
 async def test_closed_log_raises_unavailable(log: Subject[Log]):
-    waiting = asyncio.create_task(log.it.read(0, 0, 10, 60))
+    waiting = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
     await asyncio.sleep(0)
-    await log.it.close()
-    await log.it.close()
+    await log.adapter.close()
+    await log.adapter.close()
     with pytest.raises(Unavailable):
         await waiting
     with pytest.raises(Unavailable):
-        await log.it.append(0, Record(b"late"))
+        await log.adapter.append(0, Record(b"late"))
     with pytest.raises(Unavailable):
-        await log.it.read(0, 0, 10, 0)
+        await log.adapter.read(0, 0, 10, 0)
 
 
 async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log]):
-    identity = lasting_log.it.identity
+    identity = lasting_log.adapter.identity
     for record in records(5):
-        await lasting_log.it.append(1, record)
+        await lasting_log.adapter.append(1, record)
     log = await lasting_log.reopen()
     assert log.identity == identity
     assert await log.bounds(1) == (0, 5)
@@ -175,7 +175,7 @@ async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log
 
 
 async def test_partitions_can_be_added_but_not_removed(lasting_log: Subject[Log]):
-    await lasting_log.it.append(1, Record(b"old"))
+    await lasting_log.adapter.append(1, Record(b"old"))
     log = await lasting_log.reopen(partitions=3)
     assert log.identity.partitions == 3
     assert (await log.append(2, Record(b"new"))).offset == 0

@@ -39,48 +39,53 @@ async def sent_in_rounds(store: Notices, now_ms: int) -> list[list[Notice]]:
 async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(notices: Subject[Notices]):
     first, second, third = notice(1), notice(2), notice(3)
     guest = replace(notice(4, "guest"), registration=first.registration)
-    await plan(notices.it, first, second, third, guest, notice(5, "ben"))
-    (claim,) = await notices.it.claim(200, 1, LEASE_MS)
-    assert await claimed_at(notices.it, 200, 2) == [guest, notice(5, "ben")]
-    assert await claimed_at(notices.it, 200) == []
-    await notices.it.finish([result(claim, NoticeStatus.REFUSED)])
-    assert await sent_in_rounds(notices.it, 600) == [[second], [third]]
+    await plan(notices.adapter, first, second, third, guest, notice(5, "ben"))
+    (claim,) = await notices.adapter.claim(200, 1, LEASE_MS)
+    assert await claimed_at(notices.adapter, 200, 2) == [guest, notice(5, "ben")]
+    assert await claimed_at(notices.adapter, 200) == []
+    await notices.adapter.finish([result(claim, NoticeStatus.REFUSED)])
+    assert await sent_in_rounds(notices.adapter, 600) == [[second], [third]]
 
 
 async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(notices: Subject[Notices]):
-    await plan(notices.it, *(notice(seq) for seq in range(1, 9)))
-    claims = await asyncio.gather(*(claimed_at(notices.it, 200, 1) for _ in range(4)))
+    await plan(notices.adapter, *(notice(seq) for seq in range(1, 9)))
+    claims = await asyncio.gather(*(claimed_at(notices.adapter, 200, 1) for _ in range(4)))
     assert [mail for mails in claims for mail in mails] == [notice(1)]
 
 
 async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: Subject[Notices]):
-    await plan(notices.it, notice(1), notice(2))
-    (claim,) = await notices.it.claim(200, 10, LEASE_MS)
-    await notices.it.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
-    assert await claimed_at(notices.it, 600) == []
-    assert await sent_in_rounds(notices.it, limits.MAIL_ORDER_WAIT_MS + 600) == [[notice(1)], [notice(2)]]
+    await plan(notices.adapter, notice(1), notice(2))
+    (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+    await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
+    assert await claimed_at(notices.adapter, 600) == []
+    assert await sent_in_rounds(notices.adapter, limits.MAIL_ORDER_WAIT_MS + 600) == [
+        [notice(1)],
+        [notice(2)],
+    ]
 
 
 async def test_mail_retried_beyond_the_wait_limit_is_overtaken(notices: Subject[Notices]):
-    await plan(notices.it, notice(1), notice(2))
-    (claim,) = await notices.it.claim(200, 10, LEASE_MS)
-    await notices.it.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 601)])
-    assert await claimed_at(notices.it, 600) == [notice(2)]
+    await plan(notices.adapter, notice(1), notice(2))
+    (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+    await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 601)])
+    assert await claimed_at(notices.adapter, 600) == [notice(2)]
 
 
 async def test_repeatedly_requeued_mail_is_eventually_overtaken(notices: Subject[Notices]):
     """Requeuing uses up no attempts, so the mail could otherwise block later ones forever."""
-    await plan(notices.it, notice(1), notice(2))
+    await plan(notices.adapter, notice(1), notice(2))
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX):
-        (claim,) = await notices.it.claim(200, 10, LEASE_MS)
-        await notices.it.finish([Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, "", 200, 200)])
-    assert notice(2) in await claimed_at(notices.it, 200)
+        (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+        await notices.adapter.finish(
+            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, "", 200, 200)]
+        )
+    assert notice(2) in await claimed_at(notices.adapter, 200)
 
 
 async def test_held_mails_and_future_reminders_block_nothing(notices: Subject[Notices]):
-    await plan(notices.it, notice(1), notice(2, created_ms=5_000), notice(3, created_ms=150))
-    await notices.it.hold(0, 1)
-    assert await claimed_at(notices.it, 200) == [notice(3, created_ms=150)]
+    await plan(notices.adapter, notice(1), notice(2, created_ms=5_000), notice(3, created_ms=150))
+    await notices.adapter.hold(0, 1)
+    assert await claimed_at(notices.adapter, 200) == [notice(3, created_ms=150)]
 
 
 async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(deliveries: Subject[WholeNotices]):
@@ -95,7 +100,7 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(delive
         thread=bought.registration,
     )
     refunded = notice(2, created_ms=130)
-    store, action = deliveries.it, AdminAction(AdminActionKind.DIRECT_MAIL, "org", 120, seq=1)
+    store, action = deliveries.adapter, AdminAction(AdminActionKind.DIRECT_MAIL, "org", 120, seq=1)
     await store.carry_out(action, Progress(), 120, [direct])
     await store.record(1, 0, 1, Planned([rebooked]))
     await plan(store, bought, refunded)
@@ -105,15 +110,15 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(delive
 async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices: Subject[Notices]):
     webhooks = [replace(notice(seq), channel="webhook") for seq in (1, 2)]
     sign_ins = [replace(notice(seq, "test"), registration="") for seq in (3, 4)]
-    await plan(notices.it, *webhooks, *sign_ins, notice(5))
-    assert len(await claimed_at(notices.it, 200)) == 5
+    await plan(notices.adapter, *webhooks, *sign_ins, notice(5))
+    assert len(await claimed_at(notices.adapter, 200)) == 5
 
 
 async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     deliveries: Subject[WholeNotices],
 ):
     """Announcements do not overtake each other. Resuming makes all mails due, in their original order."""
-    store, kinds = deliveries.it, [*ANNOUNCEMENTS, "held"]
+    store, kinds = deliveries.adapter, [*ANNOUNCEMENTS, "held"]
     first, offers, last = (
         [replace(notice(10 * turn + seq, kind), kind=later or kind) for seq, kind in enumerate(kinds, 1)]
         for turn, later in enumerate(("", "promoted", "message"))
@@ -135,7 +140,7 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
 
 
 async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Subject[WholeNotices]):
-    store = deliveries.it
+    store = deliveries.adapter
     assert await store.mail_usage("email") == ([], 0)
     for version in (0, 1):
         stored = await asyncio.gather(
@@ -146,7 +151,7 @@ async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Subjec
 
 
 async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: Subject[WholeNotices]):
-    store = deliveries.it
+    store = deliveries.adapter
     await plan(store, notice(1), notice(2))
     (claim,) = await store.claim(200, 1, LEASE_MS)
     await store.finish([result(claim, NoticeStatus.ACCEPTED)])
@@ -159,7 +164,7 @@ async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: Subject[W
 
 
 async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(deliveries: Subject[WholeNotices]):
-    store = deliveries.it
+    store = deliveries.adapter
     await plan(store, notice(1))
     (claim,) = await store.claim(200, 1, LEASE_MS)
     await store.mark_returned(notice(1).id, "it came back")
@@ -169,7 +174,7 @@ async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(deliver
 
 
 async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(deliveries: Subject[WholeNotices]):
-    store = deliveries.it
+    store = deliveries.adapter
     await plan(store, notice(1), notice(2, "ben"))
     accepted, attempting = await store.claim(200, 2, LEASE_MS)
     await store.finish([result(accepted, NoticeStatus.ACCEPTED)])
@@ -185,7 +190,7 @@ async def test_backlog_age_ignores_mails_waiting_for_an_organizers_own_budget(
     deliveries: Subject[WholeNotices],
 ):
     """The age triggers an operator alert, which is only wanted for the deployment's budget."""
-    store = deliveries.it
+    store = deliveries.adapter
     await plan(store, notice(1), replace(notice(2, "ben"), own_account=True))
     for claim in await store.claim(200, 10, LEASE_MS):
         await store.finish(

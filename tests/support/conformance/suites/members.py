@@ -12,7 +12,7 @@ ADA_ELSEWHERE = Member("mem_3", "other", Role.VIEWER, 3, "a1")
 
 
 async def test_saved_members_are_found_by_id_organizer_and_address(members):
-    store = members.it
+    store = members.adapter
     assert not await store.has_any()
     for member in (BO, ADA_ELSEWHERE, ADA):
         await store.save(member)
@@ -28,21 +28,21 @@ async def test_saved_members_are_found_by_id_organizer_and_address(members):
 
 async def test_a_sign_in_link_works_once(members):
     link = SignIn("hash", ADA.id, 99)
-    await members.it.add_sign_in(link)
-    assert await members.it.sign_in("hash") == link
-    assert [await members.it.use_sign_in("hash") for _ in range(2)] == [True, False]
-    assert await members.it.sign_in("hash") is None
+    await members.adapter.add_sign_in(link)
+    assert await members.adapter.sign_in("hash") == link
+    assert [await members.adapter.use_sign_in("hash") for _ in range(2)] == [True, False]
+    assert await members.adapter.sign_in("hash") is None
 
 
 async def test_adding_a_sign_in_link_deletes_long_expired_links(members):
     kept_ms = limits.SIGN_INS_KEPT_S * 1000
     for link in (SignIn("old", ADA.id, 1), SignIn("kept", ADA.id, 2), SignIn("new", ADA.id, kept_ms + 2)):
-        await members.it.add_sign_in(link)
-    assert [await members.it.sign_in(token) is not None for token in ("old", "kept", "new")] == [0, 1, 1]
+        await members.adapter.add_sign_in(link)
+    assert [await members.adapter.sign_in(token) is not None for token in ("old", "kept", "new")] == [0, 1, 1]
 
 
 async def test_sessions_end_individually_or_when_their_member_is_removed(members):
-    store = members.it
+    store = members.adapter
     for record in (ADA, BO):
         await store.save(record)
     sessions = [Session(f"s{number}", ADA.id, number, number, "Firefox") for number in range(3)]
@@ -59,8 +59,8 @@ async def test_sessions_end_individually_or_when_their_member_is_removed(members
 
 
 async def test_closed_member_store_raises_unavailable(members):
-    await members.it.close()
-    await members.it.close()
-    for call in (members.it.member("a"), members.it.save(ADA), members.it.end_session("a")):
+    await members.adapter.close()
+    await members.adapter.close()
+    for call in (members.adapter.member("a"), members.adapter.save(ADA), members.adapter.end_session("a")):
         with pytest.raises(Unavailable):
             await call

@@ -38,14 +38,14 @@ from veltrix.ports.notification.notices import (
     Wanted,
 )
 
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
+NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 LEASE_MS = 1_000
 EVENTS = ("evt_1", "evt_2")
 PEOPLE = ("anna", "berta")
 HOOKS = ("hook_1", "hook_2")
-NAMES = ("email", *HOOKS)
+TARGETS = ("email", *HOOKS)
 RATES = (0.0, 0.0, 0.7, 3.0, 11.0)
-ENDS = {
+STATUSES_BY_OUTCOME = {
     Sent.ACCEPTED: (NoticeStatus.ACCEPTED,),
     Sent.REFUSED: (NoticeStatus.REFUSED, NoticeStatus.DEAD),
     Sent.NOT_SENT: (NoticeStatus.PENDING, NoticeStatus.DEAD),
@@ -54,7 +54,7 @@ ENDS = {
 
 
 @dataclass
-class Play:
+class RandomOperations:
     """A driver that applies the same random operations to several stores.
 
     If `ordered` is true, notices to `hook_1` are delivered in order. The due time of a queued notice then
@@ -63,12 +63,12 @@ class Play:
 
     stores: Sequence[WholeNotices]
     random: Random
-    lines: bool
+    ordered: bool
     now_ms: int = 1_000_000
     seq: int = 0
     claims: list[Claimed] = field(default_factory=list)
 
-    async def same(self, operation: Callable[[WholeNotices], Awaitable[Any]]) -> Any:
+    async def call_all(self, operation: Callable[[WholeNotices], Awaitable[Any]]) -> Any:
         """Run an operation on every store, assert that the results are equal, and return the result."""
         first, *others = [await operation(store) for store in self.stores]
         for other in others:
@@ -83,7 +83,7 @@ class Play:
         )
         await self.random.choice(steps)()
         self.now_ms += self.random.choice((0, 1, 100, 333, LEASE_MS))
-        await self.same(_standing)
+        await self.call_all(_snapshot)
 
     async def record(self) -> None:
         """Record new notices, and sometimes an erasure."""
@@ -91,7 +91,7 @@ class Play:
         planned = [self._notice() for _ in range(self.random.randrange(4))]
         erased = [(self.random.choice(EVENTS), self.random.choice(PEOPLE))] if self._seldom() else []
         seq = self.seq
-        await self.same(lambda store: store.record(0, seq - 1, seq, Planned(planned, erased=erased)))
+        await self.call_all(lambda store: store.record(0, seq - 1, seq, Planned(planned, erased=erased)))
 
     def _notice(self) -> Notice:
         hook = self.random.random() < 0.6
@@ -102,26 +102,26 @@ class Play:
         return Notice(
             notice_id(0, self.seq, recipient, channel),
             *("org", self.random.choice(EVENTS), 0, self.seq, "kind", f"reg_{recipient}", recipient, channel),
-            *("key", created_ms, "", expires_ms, self.lines and recipient == "hook_1"),
+            *("key", created_ms, "", expires_ms, self.ordered and recipient == "hook_1"),
             thread="" if hook or not self._seldom() else f"reg_{PEOPLE[0]}",
         )
 
     async def claim(self) -> None:
         """Claim notices under random concurrency limits."""
         allowed = ConcurrencyLimits(
-            self._limit_row(), {name: self._limit_row() for name in NAMES if self.random.random() < 0.5}
+            self._limit_row(), {name: self._limit_row() for name in TARGETS if self.random.random() < 0.5}
         )
-        limit = 100 if self.lines else self.random.randrange(1, 6)
+        limit = 100 if self.ordered else self.random.randrange(1, 6)
 
         async def claimed(store: WholeNotices) -> list[Claimed]:
             claims = await store.claim(self.now_ms, limit, LEASE_MS, allowed)
-            return sorted(claims, key=lambda claim: claim.notice.id) if self.lines else claims
+            return sorted(claims, key=lambda claim: claim.notice.id) if self.ordered else claims
 
-        self.claims += await self.same(claimed)
+        self.claims += await self.call_all(claimed)
 
     def _limit_row(self) -> ConcurrencyLimit:
         random = self.random
-        if self.lines:
+        if self.ordered:
             return ConcurrencyLimit(100, hold=self._seldom())
         return ConcurrencyLimit(
             random.randrange(5), random.choice(RATES), random.randrange(1, 4), self._seldom()
@@ -131,11 +131,11 @@ class Play:
         """Report results for recent claims, including expired and repeated ones."""
         chosen = self.random.choices(self.claims[-8:], k=self.random.randrange(4)) if self.claims else []
         results = [self._result(claim) for claim in chosen]
-        await self.same(lambda store: store.finish(results))
+        await self.call_all(lambda store: store.finish(results))
 
     def _result(self, claimed: Claimed) -> Result:
-        outcome = self.random.choice(list(ENDS))
-        status = self.random.choice(ENDS[outcome])
+        outcome = self.random.choice(list(STATUSES_BY_OUTCOME))
+        status = self.random.choice(STATUSES_BY_OUTCOME[outcome])
         waits = status is NoticeStatus.PENDING or (status is NoticeStatus.UNKNOWN and not self._seldom())
         next_ms = self.now_ms + self.random.randrange(1_000) if waits else None
         tried = "" if status is NoticeStatus.PENDING and self._seldom() else str(outcome)
@@ -145,34 +145,34 @@ class Play:
 
     async def change_target(self) -> None:
         """Apply a random circuit breaker transition to a target."""
-        name, change = self.random.choice(NAMES), self.random.choice(CHANGES[2 * self.lines :])
-        await self.same(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
+        name, change = self.random.choice(TARGETS), self.random.choice(CHANGES[2 * self.ordered :])
+        await self.call_all(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
     async def hold(self) -> None:
         """Occasionally hold the notices up to a random fact."""
         upto = self.random.randrange(self.seq + 1)
         if self._seldom():
-            await self.same(lambda store: store.hold(0, upto))
+            await self.call_all(lambda store: store.hold(0, upto))
 
     async def release(self) -> None:
         """Send or drop all held notices."""
         send = self.random.random() < 0.5
-        await self.same(lambda store: store.release(send=send))
+        await self.call_all(lambda store: store.release(send=send))
 
     async def carry_out(self) -> None:
         """Execute a random admin action."""
-        progress = await self.same(lambda store: store.progress())
+        progress = await self.call_all(lambda store: store.progress())
         kinds = (
             *(AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP),
             AdminActionKind.ENABLE,
             AdminActionKind.UNBOUNCE,
         )
         wanted = Wanted(
-            event=self.random.choice((None, *EVENTS)), target=self.random.choice((None, None, *NAMES))
+            event=self.random.choice((None, *EVENTS)), target=self.random.choice((None, None, *TARGETS))
         )
         action = AdminAction(self.random.choice(kinds), "org", self.now_ms, wanted, seq=progress.seq + 1)
-        action = replace(action, target=self.random.choice(NAMES), addresses=("hash",))
-        await self.same(lambda store: store.carry_out(action, progress, self.now_ms))
+        action = replace(action, target=self.random.choice(TARGETS), addresses=("hash",))
+        await self.call_all(lambda store: store.carry_out(action, progress, self.now_ms))
 
     async def advance(self) -> None:
         self.now_ms += self.random.randrange(5 * LEASE_MS)
@@ -181,12 +181,12 @@ class Play:
         return self.random.random() < 0.2
 
 
-def _opened(target: Target, now_ms: int) -> Target:
+def _open_breaker(target: Target, now_ms: int) -> Target:
     return replace(target, state=TargetState.OPEN, since_ms=now_ms, opened=1, blocked_until_ms=now_ms + 500)
 
 
 CHANGES: tuple[Callable[[Target, int], Target], ...] = (
-    _opened,
+    _open_breaker,
     lambda target, now_ms: circuit_breakers.failed(target, now_ms, "503"),
     circuit_breakers.succeeded,
     lambda target, now_ms: circuit_breakers.throttled(target, now_ms + 500),
@@ -206,15 +206,15 @@ def _due(delivery: Delivery) -> int | None:
     return None if is_queued else delivery.due_ms
 
 
-def _told(target: Target) -> Target:
+def _comparable_target(target: Target) -> Target:
     """Return the target with its store-internal fields reset."""
     return replace(target, version=0, since_ms=0 if target.state is TargetState.CLOSED else target.since_ms)
 
 
-async def _standing(store: WholeNotices) -> list[Any]:
+async def _snapshot(store: WholeNotices) -> list[Any]:
     """Return a store's observable state, without planning times, which come from its own clock."""
     stored = await store.search(Wanted(), None, 10_000)
-    targets = [_told(target) for target in await store.targets()]
+    targets = [_comparable_target(target) for target in await store.targets()]
     return [
         [
             (
@@ -241,7 +241,7 @@ async def _standing(store: WholeNotices) -> list[Any]:
 def open_other(request) -> Callable[..., Awaitable[WholeNotices]]:
     """Return a function that opens the store to compare with the in-memory one."""
     entry = DELIVERIES[request.param]
-    return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
+    return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow])
@@ -254,7 +254,7 @@ def test_notice_store_matches_memory_store_after_every_random_operation(
         memory = await DELIVERIES["memory"].open(directory, clock=ManualClock())
         other = await open_other(directory)
         try:
-            operations = Play((memory, other), random, lines)
+            operations = RandomOperations((memory, other), random, lines)
             for _ in range(length):
                 await operations.step()
         finally:

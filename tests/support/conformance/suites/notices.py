@@ -37,76 +37,80 @@ async def status_of(store: Notices, wanted: Notice) -> tuple[NoticeStatus, int, 
 
 
 async def test_notices_and_position_are_recorded_together_per_partition(notices: Subject[Notices]):
-    assert await notices.it.position(0) == 0
-    assert await notices.it.record(0, 0, 5, Planned([notice(3), notice(5)])) == []
-    assert (await notices.it.position(0), await notices.it.position(1)) == (5, 0)
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 2}
-    await notices.it.record(1, 0, 2, Planned())
-    assert await notices.it.position(1) == 2
+    assert await notices.adapter.position(0) == 0
+    assert await notices.adapter.record(0, 0, 5, Planned([notice(3), notice(5)])) == []
+    assert (await notices.adapter.position(0), await notices.adapter.position(1)) == (5, 0)
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 2}
+    await notices.adapter.record(1, 0, 2, Planned())
+    assert await notices.adapter.position(1) == 2
 
 
 async def test_planner_with_a_stale_position_is_fenced(notices: Subject[Notices]):
-    await notices.it.record(0, 0, 5, Planned())
+    await notices.adapter.record(0, 0, 5, Planned())
     for after in (0, 4, 6):
         with pytest.raises(Fenced):
-            await notices.it.record(0, after, after + 1, Planned([notice(9)], [FanOut(0, 9, "o", "e", "k")]))
+            await notices.adapter.record(
+                0, after, after + 1, Planned([notice(9)], [FanOut(0, 9, "o", "e", "k")])
+            )
     with pytest.raises(Fenced):
-        await notices.it.record(7, 1, 2, Planned([notice(9)]))
-    assert (await notices.it.position(0), await notices.it.position(7)) == (5, 0)
-    assert await notices.it.counts() == EMPTY
-    assert await notices.it.jobs(10) == []
+        await notices.adapter.record(7, 1, 2, Planned([notice(9)]))
+    assert (await notices.adapter.position(0), await notices.adapter.position(7)) == (5, 0)
+    assert await notices.adapter.counts() == EMPTY
+    assert await notices.adapter.jobs(10) == []
 
 
 async def test_only_one_concurrent_planner_advances_the_position(notices: Subject[Notices]):
-    moves = [notices.it.record(0, 0, 1, Planned([notice(1, f"person-{n}")])) for n in range(5)]
+    moves = [notices.adapter.record(0, 0, 1, Planned([notice(1, f"person-{n}")])) for n in range(5)]
     results = await asyncio.gather(*moves, return_exceptions=True)
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 4
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 1}
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1}
 
 
 async def test_duplicate_notice_is_neither_stored_nor_retried(notices: Subject[Notices]):
-    await plan(notices.it, notice(1))
-    (claimed,) = await notices.it.claim(100, 10, LEASE_MS)
-    await notices.it.finish([result(claimed, NoticeStatus.ACCEPTED)])
-    await plan(notices.it, notice(1), replace(notice(1), id="ntc_other"), notice(2))
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1, NoticeStatus.PENDING: 1}
-    assert [lease.notice.seq for lease in await notices.it.claim(100, 10, LEASE_MS)] == [2]
+    await plan(notices.adapter, notice(1))
+    (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    await notices.adapter.finish([result(claimed, NoticeStatus.ACCEPTED)])
+    await plan(notices.adapter, notice(1), replace(notice(1), id="ntc_other"), notice(2))
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1, NoticeStatus.PENDING: 1}
+    assert [lease.notice.seq for lease in await notices.adapter.claim(100, 10, LEASE_MS)] == [2]
 
 
 async def test_notices_are_claimed_in_order_of_due_time(notices: Subject[Notices]):
-    await plan(notices.it, notice(1, created_ms=300), notice(2, created_ms=100), notice(3, created_ms=200))
-    await plan(notices.it, notice(4, created_ms=100))
-    assert await notices.it.claim(99, 10, LEASE_MS) == []
-    first = await notices.it.claim(250, 2, LEASE_MS)
-    second = await notices.it.claim(250, 2, LEASE_MS)
+    await plan(
+        notices.adapter, notice(1, created_ms=300), notice(2, created_ms=100), notice(3, created_ms=200)
+    )
+    await plan(notices.adapter, notice(4, created_ms=100))
+    assert await notices.adapter.claim(99, 10, LEASE_MS) == []
+    first = await notices.adapter.claim(250, 2, LEASE_MS)
+    second = await notices.adapter.claim(250, 2, LEASE_MS)
     assert [lease.notice for lease in (*first, *second)] == [
         notice(2, created_ms=100),
         notice(4, created_ms=100),
         notice(3, created_ms=200),
     ]
     assert {lease.attempt for lease in (*first, *second)} == {1}
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.ATTEMPTING: 3}
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.ATTEMPTING: 3}
 
 
 @pytest.mark.parametrize("kind", sorted(URGENT))
 async def test_urgent_mails_are_claimed_before_older_mails(notices: Subject[Notices], kind: str):
     urgent = replace(notice(9, created_ms=3_000), kind=kind)
-    await plan(notices.it, *(notice(number, created_ms=2_000) for number in range(5)), urgent)
-    assert [lease.notice for lease in await notices.it.claim(3_000, 1, LEASE_MS)] == [urgent]
+    await plan(notices.adapter, *(notice(number, created_ms=2_000) for number in range(5)), urgent)
+    assert [lease.notice for lease in await notices.adapter.claim(3_000, 1, LEASE_MS)] == [urgent]
 
 
 async def test_concurrent_claims_get_different_notices(notices: Subject[Notices]):
-    await plan(notices.it, *(notice(1, f"person-{number}") for number in range(30)))
-    claims = await asyncio.gather(*(notices.it.claim(100, 7, LEASE_MS) for _ in range(6)))
+    await plan(notices.adapter, *(notice(1, f"person-{number}") for number in range(30)))
+    claims = await asyncio.gather(*(notices.adapter.claim(100, 7, LEASE_MS) for _ in range(6)))
     ids = [lease.notice.id for claim in claims for lease in claim]
     assert len(ids) == len(set(ids)) == 30
 
 
 async def test_result_finishes_a_notice_or_schedules_a_retry(notices: Subject[Notices]):
     first, second, third = (notice(seq) for seq in (1, 2, 3))
-    await plan(notices.it, first, second, third)
-    claimed = {lease.notice.seq: lease for lease in await notices.it.claim(100, 10, LEASE_MS)}
-    recorded = await notices.it.finish(
+    await plan(notices.adapter, first, second, third)
+    claimed = {lease.notice.seq: lease for lease in await notices.adapter.claim(100, 10, LEASE_MS)}
+    recorded = await notices.adapter.finish(
         [
             result(claimed[1], NoticeStatus.ACCEPTED, detail="250 ok"),
             result(claimed[2], NoticeStatus.PENDING, 900, "421 busy"),
@@ -114,16 +118,16 @@ async def test_result_finishes_a_notice_or_schedules_a_retry(notices: Subject[No
         ]
     )
     assert recorded == 3
-    assert await status_of(notices.it, first) == (NoticeStatus.ACCEPTED, 1, "250 ok")
-    assert await status_of(notices.it, second) == (NoticeStatus.PENDING, 1, "421 busy")
-    assert await status_of(notices.it, third) == (NoticeStatus.UNKNOWN, 1, "no answer")
-    assert await notices.it.claim(799, 10, LEASE_MS) == []
-    retries = await notices.it.claim(900, 10, LEASE_MS)
+    assert await status_of(notices.adapter, first) == (NoticeStatus.ACCEPTED, 1, "250 ok")
+    assert await status_of(notices.adapter, second) == (NoticeStatus.PENDING, 1, "421 busy")
+    assert await status_of(notices.adapter, third) == (NoticeStatus.UNKNOWN, 1, "no answer")
+    assert await notices.adapter.claim(799, 10, LEASE_MS) == []
+    retries = await notices.adapter.claim(900, 10, LEASE_MS)
     assert [(lease.notice.seq, lease.attempt) for lease in retries] == [(3, 2), (2, 2)]
     ended = [result(retries[0], NoticeStatus.DEAD), result(retries[1], NoticeStatus.REFUSED)]
-    assert await notices.it.finish(ended) == 2
-    assert await notices.it.claim(10**12, 10, LEASE_MS) == []
-    assert await notices.it.counts() == EMPTY | {
+    assert await notices.adapter.finish(ended) == 2
+    assert await notices.adapter.claim(10**12, 10, LEASE_MS) == []
+    assert await notices.adapter.counts() == EMPTY | {
         NoticeStatus.ACCEPTED: 1,
         NoticeStatus.DEAD: 1,
         NoticeStatus.REFUSED: 1,
@@ -131,148 +135,148 @@ async def test_result_finishes_a_notice_or_schedules_a_retry(notices: Subject[No
 
 
 async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(notices: Subject[Notices]):
-    await plan(notices.it, notice(1))
-    (first,) = await notices.it.claim(100, 10, LEASE_MS)
-    assert await notices.it.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
-    assert await notices.it.claim(100 + LEASE_MS, 0, LEASE_MS) == []
-    assert await status_of(notices.it, notice(1)) == (NoticeStatus.UNKNOWN, 1, "")
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.UNKNOWN: 1}
-    (second,) = await notices.it.claim(100 + LEASE_MS, 10, LEASE_MS)
+    await plan(notices.adapter, notice(1))
+    (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    assert await notices.adapter.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
+    assert await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS) == []
+    assert await status_of(notices.adapter, notice(1)) == (NoticeStatus.UNKNOWN, 1, "")
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.UNKNOWN: 1}
+    (second,) = await notices.adapter.claim(100 + LEASE_MS, 10, LEASE_MS)
     assert second.attempt == 2
     assert second.fence > first.fence
-    assert await notices.it.finish([result(first, NoticeStatus.REFUSED)]) == 0
-    assert await notices.it.finish([result(second, NoticeStatus.ACCEPTED)]) == 1
-    assert await status_of(notices.it, notice(1)) == (NoticeStatus.ACCEPTED, 2, "")
+    assert await notices.adapter.finish([result(first, NoticeStatus.REFUSED)]) == 0
+    assert await notices.adapter.finish([result(second, NoticeStatus.ACCEPTED)]) == 1
+    assert await status_of(notices.adapter, notice(1)) == (NoticeStatus.ACCEPTED, 2, "")
 
 
 async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: Subject[Notices]):
-    await plan(notices.it, notice(1))
-    (first,) = await notices.it.claim(100, 10, LEASE_MS)
-    await notices.it.claim(100 + LEASE_MS, 0, LEASE_MS)
-    assert await notices.it.finish([result(first, NoticeStatus.ACCEPTED)]) == 1
-    assert await notices.it.finish([result(first, NoticeStatus.DEAD)]) == 0
-    assert await notices.it.finish([Result("ntc_none", 1, NoticeStatus.DEAD, "", 1)]) == 0
-    assert await notices.it.finish([]) == 0
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
+    await plan(notices.adapter, notice(1))
+    (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS)
+    assert await notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)]) == 1
+    assert await notices.adapter.finish([result(first, NoticeStatus.DEAD)]) == 0
+    assert await notices.adapter.finish([Result("ntc_none", 1, NoticeStatus.DEAD, "", 1)]) == 0
+    assert await notices.adapter.finish([]) == 0
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
 
 
 async def test_a_result_given_twice_in_one_call_counts_once(notices: Subject[Notices]):
-    await plan(notices.it, notice(1))
-    (claimed,) = await notices.it.claim(100, 10, LEASE_MS)
+    await plan(notices.adapter, notice(1))
+    (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
     both = [result(claimed, NoticeStatus.ACCEPTED), result(claimed, NoticeStatus.DEAD)]
-    assert await notices.it.finish(both) == 1
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
+    assert await notices.adapter.finish(both) == 1
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
 
 
 async def test_erasure_suppresses_a_persons_unsent_notices(notices: Subject[Notices]):
     to_anna = [notice(seq) for seq in (1, 2, 3)]
     others = [notice(1, "berta"), replace(notice(4, event="evt_2"), registration="reg_other")]
-    await plan(notices.it, to_anna[0])
-    (sent,) = await notices.it.claim(100, 10, LEASE_MS)
-    await notices.it.finish([result(sent, NoticeStatus.ACCEPTED)])
-    await plan(notices.it, to_anna[1])
-    (in_flight,) = await notices.it.claim(100, 10, LEASE_MS)
-    await plan(notices.it, to_anna[2], *others)
-    forgotten = await notices.it.record(0, 3, 4, Planned(erased=[("evt", "anna"), ("evt", "nobody")]))
+    await plan(notices.adapter, to_anna[0])
+    (sent,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    await notices.adapter.finish([result(sent, NoticeStatus.ACCEPTED)])
+    await plan(notices.adapter, to_anna[1])
+    (in_flight,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    await plan(notices.adapter, to_anna[2], *others)
+    forgotten = await notices.adapter.record(0, 3, 4, Planned(erased=[("evt", "anna"), ("evt", "nobody")]))
     assert forgotten == [mail.id for mail in to_anna]
-    assert [(await status_of(notices.it, mail))[0] for mail in to_anna] == [
+    assert [(await status_of(notices.adapter, mail))[0] for mail in to_anna] == [
         NoticeStatus.ACCEPTED,
         NoticeStatus.SUPPRESSED,
         NoticeStatus.SUPPRESSED,
     ]
-    assert await notices.it.finish([result(in_flight, NoticeStatus.ACCEPTED)]) == 0
-    assert [lease.notice.id for lease in await notices.it.claim(10**12, 10, LEASE_MS)] == [
+    assert await notices.adapter.finish([result(in_flight, NoticeStatus.ACCEPTED)]) == 0
+    assert [lease.notice.id for lease in await notices.adapter.claim(10**12, 10, LEASE_MS)] == [
         mail.id for mail in others
     ]
 
 
 async def test_erasure_can_be_repeated_without_advancing_the_position(notices: Subject[Notices]):
-    assert await notices.it.record(0, 0, 0, Planned(erased=[("evt", "anna")])) == []
-    await plan(notices.it, notice(1))
+    assert await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")])) == []
+    await plan(notices.adapter, notice(1))
     for _ in range(2):
-        assert await notices.it.record(0, 1, 1, Planned(erased=[("evt", "anna")])) == [notice(1).id]
-        assert await notices.it.position(0) == 1
+        assert await notices.adapter.record(0, 1, 1, Planned(erased=[("evt", "anna")])) == [notice(1).id]
+        assert await notices.adapter.position(0) == 1
     with pytest.raises(Fenced):
-        await notices.it.record(0, 0, 0, Planned(erased=[("evt", "anna")]))
+        await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")]))
 
 
 async def test_erasure_suppresses_notices_of_the_same_batch(notices: Subject[Notices]):
     planned = Planned([notice(1), notice(2, "berta")], erased=[("evt", "anna")])
-    assert await notices.it.record(0, 0, 2, planned) == [notice(1).id]
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
+    assert await notices.adapter.record(0, 0, 2, planned) == [notice(1).id]
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
 
 
 async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: Subject[Notices]):
     job = FanOut(0, 7, "org", "evt", "event.cancelled", trace="t")
-    await notices.it.record(0, 0, 7, Planned(jobs=[job, FanOut(0, 8, "org", "evt", "event.changed")]))
-    assert [pending.seq for pending in await notices.it.jobs(10)] == [7, 8]
-    assert await notices.it.jobs(1) == [job]
-    await notices.it.advance(job, 20, [notice(7, "anna"), notice(7, "berta")])
-    (moved,) = await notices.it.jobs(1)
+    await notices.adapter.record(0, 0, 7, Planned(jobs=[job, FanOut(0, 8, "org", "evt", "event.changed")]))
+    assert [pending.seq for pending in await notices.adapter.jobs(10)] == [7, 8]
+    assert await notices.adapter.jobs(1) == [job]
+    await notices.adapter.advance(job, 20, [notice(7, "anna"), notice(7, "berta")])
+    (moved,) = await notices.adapter.jobs(1)
     assert moved == replace(job, after_arrival=20)
-    await notices.it.advance(moved, None, [notice(7, "carla"), notice(7, "anna")])
-    assert [pending.seq for pending in await notices.it.jobs(10)] == [8]
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 3}
+    await notices.adapter.advance(moved, None, [notice(7, "carla"), notice(7, "anna")])
+    assert [pending.seq for pending in await notices.adapter.jobs(10)] == [8]
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 3}
 
 
 async def test_advancing_a_stale_or_finished_job_is_fenced(notices: Subject[Notices]):
     job = FanOut(0, 7, "org", "evt", "event.cancelled")
-    await notices.it.record(0, 0, 7, Planned(jobs=[job]))
-    await notices.it.advance(replace(job), 20, [])
+    await notices.adapter.record(0, 0, 7, Planned(jobs=[job]))
+    await notices.adapter.advance(replace(job), 20, [])
     for upto in (10, 30, None):
         with pytest.raises(Fenced):
-            await notices.it.advance(replace(job), upto, [notice(7)])
+            await notices.adapter.advance(replace(job), upto, [notice(7)])
     moved = replace(job, after_arrival=20)
-    await notices.it.advance(moved, None, [])
+    await notices.adapter.advance(moved, None, [])
     with pytest.raises(Fenced):
-        await notices.it.advance(moved, None, [notice(7)])
-    assert await notices.it.counts() == EMPTY
+        await notices.adapter.advance(moved, None, [notice(7)])
+    assert await notices.adapter.counts() == EMPTY
 
 
 async def test_notices_of_a_registration_are_listed_oldest_first(notices: Subject[Notices]):
     later = replace(notice(3), registration=notice(2).registration)
-    await plan(notices.it, notice(2), notice(1, "berta"))
-    await plan(notices.it, later)
-    assert await notices.it.of_registration(later.registration) == [
+    await plan(notices.adapter, notice(2), notice(1, "berta"))
+    await plan(notices.adapter, later)
+    assert await notices.adapter.of_registration(later.registration) == [
         (notice(2), NoticeStatus.PENDING, 0, ""),
         (later, NoticeStatus.PENDING, 0, ""),
     ]
-    assert await notices.it.of_registration("reg_none") == []
+    assert await notices.adapter.of_registration("reg_none") == []
 
 
 async def test_counts_add_up_under_concurrency(notices: Subject[Notices]):
 
     async def planner() -> None:
         for seq in range(1, 21):
-            await notices.it.record(0, seq - 1, seq, Planned([notice(seq, f"p{n}") for n in range(5)]))
+            await notices.adapter.record(0, seq - 1, seq, Planned([notice(seq, f"p{n}") for n in range(5)]))
 
     async def dispatcher() -> None:
         for _ in range(30):
-            claimed = await notices.it.claim(100, 4, LEASE_MS)
-            await notices.it.finish([result(lease, NoticeStatus.ACCEPTED) for lease in claimed[:3]])
+            claimed = await notices.adapter.claim(100, 4, LEASE_MS)
+            await notices.adapter.finish([result(lease, NoticeStatus.ACCEPTED) for lease in claimed[:3]])
 
     async def watcher() -> None:
         for _ in range(50):
-            assert sum((await notices.it.counts()).values()) % 5 == 0
+            assert sum((await notices.adapter.counts()).values()) % 5 == 0
             await asyncio.sleep(0)
 
     await asyncio.gather(planner(), dispatcher(), dispatcher(), watcher())
-    counts = await notices.it.counts()
+    counts = await notices.adapter.counts()
     assert sum(counts.values()) == 100
     assert counts[NoticeStatus.ACCEPTED] > 0
     assert counts[NoticeStatus.ATTEMPTING] > 0
 
 
 async def test_closed_notice_store_raises_unavailable(notices: Subject[Notices]):
-    await notices.it.close()
-    await notices.it.close()
+    await notices.adapter.close()
+    await notices.adapter.close()
     for call in (
-        notices.it.position(0),
-        notices.it.record(0, 0, 1, Planned()),
-        notices.it.claim(1, 1, 1),
-        notices.it.finish([Result("ntc", 1, NoticeStatus.DEAD, "", 1)]),
-        notices.it.jobs(1),
-        notices.it.counts(),
+        notices.adapter.position(0),
+        notices.adapter.record(0, 0, 1, Planned()),
+        notices.adapter.claim(1, 1, 1),
+        notices.adapter.finish([Result("ntc", 1, NoticeStatus.DEAD, "", 1)]),
+        notices.adapter.jobs(1),
+        notices.adapter.counts(),
     ):
         with pytest.raises(Unavailable):
             await call
@@ -280,9 +284,9 @@ async def test_closed_notice_store_raises_unavailable(notices: Subject[Notices])
 
 async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notices: Subject[Notices]):
     job = FanOut(0, 7, "org", "evt", "event.cancelled")
-    await lasting_notices.it.record(0, 0, 7, Planned([notice(1), notice(2), notice(3)], [job]))
-    (first, *_) = await lasting_notices.it.claim(100, 2, LEASE_MS)
-    await lasting_notices.it.finish([result(first, NoticeStatus.ACCEPTED)])
+    await lasting_notices.adapter.record(0, 0, 7, Planned([notice(1), notice(2), notice(3)], [job]))
+    (first, *_) = await lasting_notices.adapter.claim(100, 2, LEASE_MS)
+    await lasting_notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)])
     store = await lasting_notices.reopen()
     assert await store.position(0) == 7
     assert await store.jobs(10) == [job]
@@ -297,41 +301,41 @@ async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notice
 
 async def test_notices_up_to_a_restore_point_are_held_until_released(notices: Subject[Notices]):
     """These notices may have been sent before the restore, even if they are recorded after it."""
-    await plan(notices.it, notice(1, "anna"), notice(1, "berta"))
-    (sent, _) = await notices.it.claim(1_000, 2, LEASE_MS)
-    assert await notices.it.hold(0, 3) == 2
-    assert await notices.it.finish([result(sent, NoticeStatus.ACCEPTED)]) == 0
-    position = await notices.it.position(0)
-    await notices.it.record(0, position, position + 4, Planned([notice(3, "carla"), notice(4, "dora")]))
-    assert [lease.notice.seq for lease in await notices.it.claim(10**6, 10, LEASE_MS)] == [4]
-    assert await status_of(notices.it, notice(3, "carla")) == (NoticeStatus.UNKNOWN, 0, HELD)
-    assert await notices.it.held() == 3
-    assert (await notices.it.counts())[NoticeStatus.UNKNOWN] == 3
-    assert await notices.it.hold(0, 2) == 0
-    assert await notices.it.release(send=True) == 3
-    assert {lease.notice.recipient for lease in await notices.it.claim(10**6, 10, LEASE_MS)} == {
+    await plan(notices.adapter, notice(1, "anna"), notice(1, "berta"))
+    (sent, _) = await notices.adapter.claim(1_000, 2, LEASE_MS)
+    assert await notices.adapter.hold(0, 3) == 2
+    assert await notices.adapter.finish([result(sent, NoticeStatus.ACCEPTED)]) == 0
+    position = await notices.adapter.position(0)
+    await notices.adapter.record(0, position, position + 4, Planned([notice(3, "carla"), notice(4, "dora")]))
+    assert [lease.notice.seq for lease in await notices.adapter.claim(10**6, 10, LEASE_MS)] == [4]
+    assert await status_of(notices.adapter, notice(3, "carla")) == (NoticeStatus.UNKNOWN, 0, HELD)
+    assert await notices.adapter.held() == 3
+    assert (await notices.adapter.counts())[NoticeStatus.UNKNOWN] == 3
+    assert await notices.adapter.hold(0, 2) == 0
+    assert await notices.adapter.release(send=True) == 3
+    assert {lease.notice.recipient for lease in await notices.adapter.claim(10**6, 10, LEASE_MS)} == {
         "anna", "berta", "carla",
     }  # fmt: skip
-    assert await notices.it.held() == 0
+    assert await notices.adapter.held() == 0
 
 
 async def test_held_notices_can_be_dropped(notices: Subject[Notices]):
-    await plan(notices.it, notice(1, "anna"))
-    await notices.it.record(1, 0, 1, Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]))
-    assert await notices.it.hold(0, 1) == 1
-    assert await notices.it.release(send=False) == 1
-    assert await notices.it.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
-    assert await notices.it.release(send=True) == 0
+    await plan(notices.adapter, notice(1, "anna"))
+    await notices.adapter.record(1, 0, 1, Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]))
+    assert await notices.adapter.hold(0, 1) == 1
+    assert await notices.adapter.release(send=False) == 1
+    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
+    assert await notices.adapter.release(send=True) == 0
 
 
 async def test_notice_hold_survives_a_restart(lasting_notices: Subject[Notices]):
-    await lasting_notices.it.hold(0, 2)
+    await lasting_notices.adapter.hold(0, 2)
     store = await lasting_notices.reopen()
     await plan(store, notice(1, "anna"))
     assert await store.claim(10**6, 10, LEASE_MS) == []
 
 
 async def test_notice_store_clock_returns_epoch_milliseconds(notices: Subject[Notices]):
-    times = [await notices.it.now_ms() for _ in range(5)]
+    times = [await notices.adapter.now_ms() for _ in range(5)]
     assert times == sorted(times)
     assert 1_700_000_000_000 < times[0] < 3_000_000_000_000

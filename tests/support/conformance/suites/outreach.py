@@ -30,64 +30,69 @@ async def test_endpoint_can_be_stored_and_replaced_but_not_change_organizer(
     notification_settings: Subject[NotificationSettingsStore],
 ):
     other = Endpoint("ep_0", "another", "https://example.net/")
-    await notification_settings.it.put_endpoint(ENDPOINT)
-    await notification_settings.it.put_endpoint(other)
-    assert await notification_settings.it.endpoint("ep_1") == ENDPOINT
-    assert await notification_settings.it.endpoint("ep_9") is None
-    assert await notification_settings.it.endpoints() == [other, ENDPOINT]
-    assert await notification_settings.it.endpoints("org") == [ENDPOINT]
+    await notification_settings.adapter.put_endpoint(ENDPOINT)
+    await notification_settings.adapter.put_endpoint(other)
+    assert await notification_settings.adapter.endpoint("ep_1") == ENDPOINT
+    assert await notification_settings.adapter.endpoint("ep_9") is None
+    assert await notification_settings.adapter.endpoints() == [other, ENDPOINT]
+    assert await notification_settings.adapter.endpoints("org") == [ENDPOINT]
     changed = replace(ENDPOINT, kinds=frozenset(), enabled=False, changed_ms=300)
-    await notification_settings.it.put_endpoint(changed)
-    assert await notification_settings.it.endpoints("org") == [changed]
+    await notification_settings.adapter.put_endpoint(changed)
+    assert await notification_settings.adapter.endpoints("org") == [changed]
     with pytest.raises(Rejected):
-        await notification_settings.it.put_endpoint(replace(ENDPOINT, organizer="another"))
-    assert await notification_settings.it.endpoint("ep_1") == changed
+        await notification_settings.adapter.put_endpoint(replace(ENDPOINT, organizer="another"))
+    assert await notification_settings.adapter.endpoint("ep_1") == changed
 
 
 async def test_endpoint_count_is_limited_per_organizer(
     notification_settings: Subject[NotificationSettingsStore],
 ):
     for number in range(limits.ENDPOINTS_PER_ORGANIZER_MAX):
-        await notification_settings.it.put_endpoint(replace(ENDPOINT, id=f"ep_{number}"))
+        await notification_settings.adapter.put_endpoint(replace(ENDPOINT, id=f"ep_{number}"))
     with pytest.raises(Rejected):
-        await notification_settings.it.put_endpoint(replace(ENDPOINT, id="ep_more"))
-    await notification_settings.it.put_endpoint(replace(ENDPOINT, url="https://example.org/other"))
-    await notification_settings.it.put_endpoint(replace(ENDPOINT, id="ep_more", organizer="another"))
+        await notification_settings.adapter.put_endpoint(replace(ENDPOINT, id="ep_more"))
+    await notification_settings.adapter.put_endpoint(replace(ENDPOINT, url="https://example.org/other"))
+    await notification_settings.adapter.put_endpoint(replace(ENDPOINT, id="ep_more", organizer="another"))
 
 
 async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
     notification_settings: Subject[NotificationSettingsStore],
 ):
-    await notification_settings.it.put_endpoint(ENDPOINT)
-    await notification_settings.it.add_secret(secret("a", 100))
-    await notification_settings.it.add_secret(secret("x", 110, Scheme.V1A))
-    await notification_settings.it.add_secret(secret("b", 200), others_end_ms=300)
-    assert await notification_settings.it.secrets(["ep_1", "ep_9"]) == [
+    await notification_settings.adapter.put_endpoint(ENDPOINT)
+    await notification_settings.adapter.add_secret(secret("a", 100))
+    await notification_settings.adapter.add_secret(secret("x", 110, Scheme.V1A))
+    await notification_settings.adapter.add_secret(secret("b", 200), others_end_ms=300)
+    assert await notification_settings.adapter.secrets(["ep_1", "ep_9"]) == [
         secret("b", 200),
         secret("x", 110, Scheme.V1A),
         replace(secret("a", 100), ends_ms=300),
     ]
-    await notification_settings.it.add_secret(secret("c", 250), others_end_ms=400)
-    ends = {stored.id: stored.ends_ms for stored in await notification_settings.it.secrets(["ep_1"])}
+    await notification_settings.adapter.add_secret(secret("c", 250), others_end_ms=400)
+    ends = {stored.id: stored.ends_ms for stored in await notification_settings.adapter.secrets(["ep_1"])}
     assert ends == {"c": None, "b": 400, "x": None, "a": 300}
-    await notification_settings.it.add_secret(secret("d", 350))
-    assert [stored.id for stored in await notification_settings.it.secrets(["ep_1"])] == ["d", "c", "b", "x"]
+    await notification_settings.adapter.add_secret(secret("d", 350))
+    assert [stored.id for stored in await notification_settings.adapter.secrets(["ep_1"])] == [
+        "d",
+        "c",
+        "b",
+        "x",
+    ]
     with pytest.raises(Rejected):
-        await notification_settings.it.add_secret(secret("d", 360))
+        await notification_settings.adapter.add_secret(secret("d", 360))
     with pytest.raises(Rejected):
-        await notification_settings.it.add_secret(secret("e", 360, endpoint="ep_9"))
-    assert await notification_settings.it.end_secret("x", 1_000)
-    assert not await notification_settings.it.end_secret("y", 1_000)
+        await notification_settings.adapter.add_secret(secret("e", 360, endpoint="ep_9"))
+    assert await notification_settings.adapter.end_secret("x", 1_000)
+    assert not await notification_settings.adapter.end_secret("y", 1_000)
 
 
 async def test_removing_an_endpoint_deletes_its_secrets(
     notification_settings: Subject[NotificationSettingsStore],
 ):
-    await notification_settings.it.put_endpoint(ENDPOINT)
-    await notification_settings.it.add_secret(secret("a", 100))
-    assert await notification_settings.it.remove_endpoint("ep_1")
-    assert not await notification_settings.it.remove_endpoint("ep_1")
-    assert await notification_settings.it.secrets(["ep_1"]) == []
+    await notification_settings.adapter.put_endpoint(ENDPOINT)
+    await notification_settings.adapter.add_secret(secret("a", 100))
+    assert await notification_settings.adapter.remove_endpoint("ep_1")
+    assert not await notification_settings.adapter.remove_endpoint("ep_1")
+    assert await notification_settings.adapter.secrets(["ep_1"]) == []
 
 
 async def test_suppressions_are_keyed_by_organizer_address_and_category(
@@ -99,19 +104,19 @@ async def test_suppressions_are_keyed_by_organizer_address_and_category(
         Suppression("org", "b2", "*", Reason.MANUAL, 300),
         Suppression("x", "a1", "*", Reason.MANUAL, 1),
     ]
-    assert await notification_settings.it.suppress([first, all_categories, *others]) == 4
-    assert await notification_settings.it.suppress([replace(first, reason=Reason.MANUAL)]) == 0
-    assert await notification_settings.it.suppressed([("org", "a1"), ("org", "c3"), ("x", "a1")]) == {
+    assert await notification_settings.adapter.suppress([first, all_categories, *others]) == 4
+    assert await notification_settings.adapter.suppress([replace(first, reason=Reason.MANUAL)]) == 0
+    assert await notification_settings.adapter.suppressed([("org", "a1"), ("org", "c3"), ("x", "a1")]) == {
         ("org", "a1"): frozenset({"reminder", "*"}),
         ("x", "a1"): frozenset({"*"}),
     }
-    assert await notification_settings.it.suppressed([]) == {}
-    page = await notification_settings.it.suppressions("org", None, 2)
+    assert await notification_settings.adapter.suppressed([]) == {}
+    page = await notification_settings.adapter.suppressions("org", None, 2)
     assert page == [all_categories, first]
-    assert await notification_settings.it.suppressions("org", ("a1", "reminder"), 5) == [others[0]]
-    assert await notification_settings.it.unsuppress("org", "a1", "*")
-    assert not await notification_settings.it.unsuppress("org", "a1", "*")
-    assert await notification_settings.it.suppressed([("org", "a1")]) == {
+    assert await notification_settings.adapter.suppressions("org", ("a1", "reminder"), 5) == [others[0]]
+    assert await notification_settings.adapter.unsuppress("org", "a1", "*")
+    assert not await notification_settings.adapter.unsuppress("org", "a1", "*")
+    assert await notification_settings.adapter.suppressed([("org", "a1")]) == {
         ("org", "a1"): frozenset({"reminder"})
     }
 
@@ -119,22 +124,22 @@ async def test_suppressions_are_keyed_by_organizer_address_and_category(
 async def test_template_versions_must_be_consecutive(
     notification_settings: Subject[NotificationSettingsStore],
 ):
-    await notification_settings.it.save_template(template(1))
-    await notification_settings.it.save_template(template(2))
-    await notification_settings.it.save_template(template(1, "de"))
-    saves = [notification_settings.it.save_template(template(2, "de")) for _ in range(3)]
+    await notification_settings.adapter.save_template(template(1))
+    await notification_settings.adapter.save_template(template(2))
+    await notification_settings.adapter.save_template(template(1, "de"))
+    saves = [notification_settings.adapter.save_template(template(2, "de")) for _ in range(3)]
     results = await asyncio.gather(*saves, return_exceptions=True)
     assert sum(isinstance(outcome, Rejected) for outcome in results) == 2
     with pytest.raises(Rejected):
-        await notification_settings.it.save_template(template(9, "fr"))
-    assert await notification_settings.it.template("org", "confirmed", "en") == template(2)
-    assert await notification_settings.it.template("org", "confirmed", "en", 1) == template(1)
-    assert await notification_settings.it.template("org", "confirmed", "fr") is None
-    assert await notification_settings.it.templates("org") == [template(2, "de"), template(2)]
-    assert await notification_settings.it.templates() == [template(2, "de"), template(2)]
-    assert await notification_settings.it.drop_template("org", "confirmed", "en")
-    assert not await notification_settings.it.drop_template("org", "confirmed", "en")
-    assert await notification_settings.it.templates("other") == []
+        await notification_settings.adapter.save_template(template(9, "fr"))
+    assert await notification_settings.adapter.template("org", "confirmed", "en") == template(2)
+    assert await notification_settings.adapter.template("org", "confirmed", "en", 1) == template(1)
+    assert await notification_settings.adapter.template("org", "confirmed", "fr") is None
+    assert await notification_settings.adapter.templates("org") == [template(2, "de"), template(2)]
+    assert await notification_settings.adapter.templates() == [template(2, "de"), template(2)]
+    assert await notification_settings.adapter.drop_template("org", "confirmed", "en")
+    assert not await notification_settings.adapter.drop_template("org", "confirmed", "en")
+    assert await notification_settings.adapter.templates("other") == []
 
 
 async def test_concurrent_admin_actions_get_consecutive_numbers(
@@ -144,28 +149,32 @@ async def test_concurrent_admin_actions_get_consecutive_numbers(
     action = AdminAction(
         AdminActionKind.REPLAY, "org", 100, wanted, "ep_1", ("a1", "b2"), b"\x00sealed", "key_1"
     )
-    numbers = await asyncio.gather(*(notification_settings.it.add_action(action) for _ in range(5)))
+    numbers = await asyncio.gather(*(notification_settings.adapter.add_action(action) for _ in range(5)))
     assert sorted(numbers) == [1, 2, 3, 4, 5]
     assert (
-        await notification_settings.it.add_action(
+        await notification_settings.adapter.add_action(
             AdminAction(AdminActionKind.PING, "org", 200, target="ep_1")
         )
         == 6
     )
-    assert await notification_settings.it.actions(4, 10) == [
+    assert await notification_settings.adapter.actions(4, 10) == [
         replace(action, seq=5),
         AdminAction(AdminActionKind.PING, "org", 200, target="ep_1", seq=6),
     ]
-    assert len(await notification_settings.it.actions(0, 3)) == 3
+    assert len(await notification_settings.adapter.actions(0, 3)) == 3
 
 
 async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
     notification_settings: Subject[NotificationSettingsStore],
 ):
     actions = [AdminAction(AdminActionKind.TICKETS, "org", 1, request=name) for name in ("b", "a", "b", "c")]
-    assert await notification_settings.it.add_actions(actions) == [1, 2, 1, 3]
-    assert [stored.request for stored in await notification_settings.it.actions(0, 10)] == ["b", "a", "c"]
-    assert await notification_settings.it.add_actions([]) == []
+    assert await notification_settings.adapter.add_actions(actions) == [1, 2, 1, 3]
+    assert [stored.request for stored in await notification_settings.adapter.actions(0, 10)] == [
+        "b",
+        "a",
+        "c",
+    ]
+    assert await notification_settings.adapter.add_actions([]) == []
 
 
 async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
@@ -182,12 +191,12 @@ async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
         AdminAction(kind, "org", 1, addresses=("eve",), payload=b"sealed", by="byron"),
     ]
     for action in mails:
-        await notification_settings.it.add_action(action)
-    listed = await notification_settings.it.direct_mails("org", ["ada", "byron"])
+        await notification_settings.adapter.add_action(action)
+    listed = await notification_settings.adapter.direct_mails("org", ["ada", "byron"])
     assert listed == [replace(mails[0], seq=1), replace(mails[6], seq=7)]
-    await notification_settings.it.forget_mails("org", ["ada", "byron", ""])
-    assert await notification_settings.it.direct_mails("org", ["ada", "byron"]) == []
-    remaining = await notification_settings.it.actions(0, 10)
+    await notification_settings.adapter.forget_mails("org", ["ada", "byron", ""])
+    assert await notification_settings.adapter.direct_mails("org", ["ada", "byron"]) == []
+    remaining = await notification_settings.adapter.actions(0, 10)
     assert [stored.payload for stored in remaining] == [b"", b"", *[b"sealed"] * 4, b""]
     assert remaining[0] == replace(mails[0], seq=1, payload=b"")
 
@@ -197,47 +206,50 @@ async def test_forget_payload_clears_only_the_given_action(
 ):
     message = AdminAction(AdminActionKind.MESSAGE, "org", 1, payload=b"sealed")
     for _ in range(2):
-        await notification_settings.it.add_action(message)
+        await notification_settings.adapter.add_action(message)
     for number in (1, 3):
-        await notification_settings.it.forget_payload(number)
+        await notification_settings.adapter.forget_payload(number)
     emptied = [replace(message, seq=1, payload=b""), replace(message, seq=2)]
-    assert await notification_settings.it.actions(0, 10) == emptied
+    assert await notification_settings.adapter.actions(0, 10) == emptied
 
 
 async def test_a_repeated_request_gives_no_second_action(
     notification_settings: Subject[NotificationSettingsStore],
 ):
     action = AdminAction(AdminActionKind.REPLAY, "org", 100, target="ep_1", request="cmd_1")
-    numbers = await asyncio.gather(*(notification_settings.it.add_action(action) for _ in range(5)))
+    numbers = await asyncio.gather(*(notification_settings.adapter.add_action(action) for _ in range(5)))
     assert numbers == [1] * 5
-    assert await notification_settings.it.add_action(replace(action, request="cmd_2")) == 2
-    assert await notification_settings.it.add_action(replace(action, created_ms=300)) == 1
-    assert [stored.request for stored in await notification_settings.it.actions(0, 10)] == ["cmd_1", "cmd_2"]
-    assert await notification_settings.it.add_action(replace(action, request="")) == 3
-    assert await notification_settings.it.add_action(replace(action, request="")) == 4
+    assert await notification_settings.adapter.add_action(replace(action, request="cmd_2")) == 2
+    assert await notification_settings.adapter.add_action(replace(action, created_ms=300)) == 1
+    assert [stored.request for stored in await notification_settings.adapter.actions(0, 10)] == [
+        "cmd_1",
+        "cmd_2",
+    ]
+    assert await notification_settings.adapter.add_action(replace(action, request="")) == 3
+    assert await notification_settings.adapter.add_action(replace(action, request="")) == 4
 
 
 async def test_revision_increases_only_when_cached_settings_change(
     notification_settings: Subject[NotificationSettingsStore],
 ):
-    revisions = [await notification_settings.it.revision()]
+    revisions = [await notification_settings.adapter.revision()]
 
     async def step() -> None:
-        revisions.append(await notification_settings.it.revision())
+        revisions.append(await notification_settings.adapter.revision())
 
-    await notification_settings.it.put_endpoint(ENDPOINT)
+    await notification_settings.adapter.put_endpoint(ENDPOINT)
     await step()
-    await notification_settings.it.add_secret(secret("a", 100))
+    await notification_settings.adapter.add_secret(secret("a", 100))
     await step()
-    await notification_settings.it.save_template(template(1))
+    await notification_settings.adapter.save_template(template(1))
     await step()
-    await notification_settings.it.remove_endpoint("ep_1")
+    await notification_settings.adapter.remove_endpoint("ep_1")
     await step()
     assert revisions == sorted(set(revisions))
-    await notification_settings.it.suppress([Suppression("org", "a1", "*", Reason.MANUAL, 1)])
-    await notification_settings.it.add_action(AdminAction(AdminActionKind.PING, "org", 1))
-    assert await notification_settings.it.revision() == revisions[-1]
-    assert await notification_settings.it.counts() == {
+    await notification_settings.adapter.suppress([Suppression("org", "a1", "*", Reason.MANUAL, 1)])
+    await notification_settings.adapter.add_action(AdminAction(AdminActionKind.PING, "org", 1))
+    assert await notification_settings.adapter.revision() == revisions[-1]
+    assert await notification_settings.adapter.counts() == {
         "endpoints": 0,
         "secrets": 0,
         "suppressions": 1,
@@ -247,10 +259,10 @@ async def test_revision_increases_only_when_cached_settings_change(
 
 
 async def test_notification_settings_survive_reopening(lasting_outreach: Subject[NotificationSettingsStore]):
-    await lasting_outreach.it.put_endpoint(ENDPOINT)
-    await lasting_outreach.it.add_secret(secret("a", 100))
-    await lasting_outreach.it.add_action(AdminAction(AdminActionKind.PING, "org", 1))
-    revision = await lasting_outreach.it.revision()
+    await lasting_outreach.adapter.put_endpoint(ENDPOINT)
+    await lasting_outreach.adapter.add_secret(secret("a", 100))
+    await lasting_outreach.adapter.add_action(AdminAction(AdminActionKind.PING, "org", 1))
+    revision = await lasting_outreach.adapter.revision()
     reopened = await lasting_outreach.reopen()
     assert await reopened.endpoints() == [ENDPOINT]
     assert await reopened.secrets(["ep_1"]) == [secret("a", 100)]
@@ -261,8 +273,8 @@ async def test_notification_settings_survive_reopening(lasting_outreach: Subject
 async def test_closed_notification_settings_store_raises_unavailable(
     notification_settings: Subject[NotificationSettingsStore],
 ):
-    await notification_settings.it.close()
+    await notification_settings.adapter.close()
     with pytest.raises(Unavailable):
-        await notification_settings.it.revision()
+        await notification_settings.adapter.revision()
     with pytest.raises(Unavailable):
-        await notification_settings.it.put_endpoint(ENDPOINT)
+        await notification_settings.adapter.put_endpoint(ENDPOINT)

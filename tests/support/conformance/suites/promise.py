@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from tests.support.conformance.adapters import Subject, WholeNotices
-from tests.support.notification.stage import Parts, Stage
+from tests.support.notification.stage import NotificationComponents, NotificationHarness
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
@@ -43,15 +43,15 @@ class Sink:
     arrived: list[tuple[str, str]] = field(default_factory=list)
     dies_after: int | None = None
     answers: list[Attempt] = field(default_factory=list)
-    silent: asyncio.Event = field(default_factory=asyncio.Event)
+    hanging: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def take(self, channel: str, notice: str) -> Attempt:
+    async def receive(self, channel: str, notice: str) -> Attempt:
         """Record a message, then respond or hang."""
         response = self.answers.pop(0) if self.answers else Attempt(Sent.ACCEPTED, code=200)
         if response.sent is not Sent.NOT_SENT:
             self.arrived.append((channel, notice))
         if self.dies_after is not None and len(self.arrived) >= self.dies_after:
-            self.silent.set()
+            self.hanging.set()
             await asyncio.Event().wait()
         return response
 
@@ -72,7 +72,7 @@ class SinkMail:
         return "email"
 
     async def send(self, mail: Mail) -> Attempt:
-        return await self._sink.take("email", mail.notice)
+        return await self._sink.receive("email", mail.notice)
 
     async def forget(self, notices: list[str]) -> None:
         """Do nothing: delivered mail cannot be deleted."""
@@ -89,26 +89,26 @@ class SinkPoster:
 
     async def post(self, post: Post) -> Attempt:
         assert post.secrets == ("whsec_c2VjcmV0",)
-        return await self._sink.take("webhook", post.notice)
+        return await self._sink.receive("webhook", post.notice)
 
     async def close(self) -> None:
         """Do nothing: there is no connection."""
 
 
 @dataclass
-class House:
+class DeliveryScenario:
     """The stores and the sink that successive workers share."""
 
-    stage: Stage
+    stage: NotificationHarness
     store: WholeNotices
     notification_settings: MemoryNotificationSettings
     sink: Sink
 
     @classmethod
-    async def build(cls, store: WholeNotices, endpoint: Endpoint = ENDPOINT) -> House:
+    async def build(cls, store: WholeNotices, endpoint: Endpoint = ENDPOINT) -> DeliveryScenario:
         """Create an event, an endpoint and three registrations, with no notices planned yet."""
         notification_settings, sink = MemoryNotificationSettings(), Sink()
-        stage = Stage(notices=store, mailbox=SinkMail(sink))
+        stage = NotificationHarness(notices=store, mailbox=SinkMail(sink))
         await stage.begin()
         event = await stage.event()
         organizer = stage.facts[0].fact.organizer
@@ -124,7 +124,7 @@ class House:
         await stage.publish()
         return scenario
 
-    def worker(self, **changes: Any) -> Parts:
+    def worker(self, **changes: Any) -> NotificationComponents:
         """Return a new worker that has only the stored state."""
         poster = SinkPoster(self.sink)
         notification_stores = NotificationStores(
@@ -135,12 +135,12 @@ class House:
     async def notices(self) -> list[Delivery]:
         return await self.store.search(Wanted(), None, 1_000)
 
-    async def unknown(self) -> int:
+    async def unknown_attempts(self) -> int:
         """Count the attempts whose outcome is unknown."""
         rows = [await self.store.attempts(delivery.notice.id) for delivery in await self.notices()]
         return sum(row.outcome == Sent.UNKNOWN for attempts in rows for row in attempts)
 
-    async def until_over(self) -> None:
+    async def drain(self) -> None:
         """Run new workers until no notice is left to deliver."""
         for _ in range(60):
             self.stage.clock.ms += LEASE_MS + 1
@@ -165,19 +165,19 @@ class House:
         assert set(self.sink.arrived) == {
             (delivery.notice.channel, delivery.notice.id) for delivery in stored
         }
-        assert self.sink.duplicates <= await self.unknown()
+        assert self.sink.duplicates <= await self.unknown_attempts()
 
 
 def _fields(endpoint: Endpoint) -> dict[str, Any]:
     return {name: getattr(endpoint, name) for name in endpoint.__dataclass_fields__}
 
 
-async def survivor(subject: Subject[WholeNotices]) -> WholeNotices:
+async def store_after_restart(subject: Subject[WholeNotices]) -> WholeNotices:
     """Reopen a persistent store, or return an in-memory store as it is."""
-    return await subject.reopen() if subject.entry.lasting else subject.it
+    return await subject.reopen() if subject.entry.lasting else subject.adapter
 
 
-async def kill(worker: Parts) -> None:
+async def kill(worker: NotificationComponents) -> None:
     """Cancel the worker's sends without recording their results."""
     tasks = [task for task in worker.dispatcher._sending.values() if task is not None]
     for task in tasks:
@@ -185,59 +185,59 @@ async def kill(worker: Parts) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def answered(worker: Parts) -> None:
+async def await_responses(worker: NotificationComponents) -> None:
     """Wait for the worker's sends without recording their results."""
     await asyncio.gather(*(task for task in worker.dispatcher._sending.values() if task is not None))
 
 
 async def test_kill_between_claim_and_send_delivers_without_duplicates(deliveries: Subject[WholeNotices]):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
     claimed = await scenario.store.claim(scenario.stage.clock.ms, 100, LEASE_MS)
     assert len(claimed) == 6
-    scenario.store = scenario.stage.notices = await survivor(deliveries)
+    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
     assert (await scenario.store.counts())[NoticeStatus.ATTEMPTING] == 6
-    await scenario.until_over()
+    await scenario.drain()
     await scenario.check()
-    assert (scenario.sink.duplicates, await scenario.unknown()) == (0, 6)
+    assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (0, 6)
 
 
 @pytest.mark.parametrize("dies_after", [1, 2, 4, 6])
 async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
     deliveries: Subject[WholeNotices], dies_after: int
 ):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     scenario.sink.dies_after = dies_after
     worker = scenario.worker()
     await worker.plan()
     await worker.dispatcher.step()
-    await scenario.sink.silent.wait()
+    await scenario.sink.hanging.wait()
     await kill(worker)
-    scenario.store = scenario.stage.notices = await survivor(deliveries)
+    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
     scenario.sink.dies_after = None
-    await scenario.until_over()
+    await scenario.drain()
     await scenario.check()
     assert scenario.sink.duplicates >= 1, "what arrived was not recorded"
 
 
 async def test_kill_before_recording_responses_delivers_twice(deliveries: Subject[WholeNotices]):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
     await worker.dispatcher.step()
-    await answered(worker)
+    await await_responses(worker)
     assert len(scenario.sink.arrived) == 6
-    scenario.store = scenario.stage.notices = await survivor(deliveries)
-    await scenario.until_over()
+    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
+    await scenario.drain()
     await scenario.check()
-    assert (scenario.sink.duplicates, await scenario.unknown()) == (6, 6)
+    assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
 async def test_lost_response_while_planning_creates_each_notice_once(
     deliveries: Subject[WholeNotices], monkeypatch
 ):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     record = scenario.store.record
 
@@ -254,17 +254,17 @@ async def test_lost_response_while_planning_creates_each_notice_once(
     successors = [scenario.worker(), scenario.worker()]
     for successor in successors:
         await successor.plan()
-    await scenario.until_over()
+    await scenario.drain()
     await scenario.check()
     assert scenario.sink.duplicates == 0
 
 
 async def test_results_of_a_worker_with_an_expired_lease_are_ignored(deliveries: Subject[WholeNotices]):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     slow = scenario.worker()
     await slow.plan()
     await slow.dispatcher.step()
-    await answered(slow)
+    await await_responses(slow)
     scenario.stage.clock.ms += LEASE_MS + 1
     scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
     await scenario.worker().run()
@@ -272,20 +272,20 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(deliveries:
     assert len(waiting) == 6
     await slow.dispatcher.flush()
     assert await scenario.store.search(Wanted(), None, 10) == waiting, "results of expired claims are ignored"
-    await scenario.until_over()
+    await scenario.drain()
     await scenario.check()
-    assert (scenario.sink.duplicates, await scenario.unknown()) == (6, 6)
+    assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
 async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Subject[WholeNotices]):
-    scenario = await House.build(
-        deliveries.it, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD)
+    scenario = await DeliveryScenario.build(
+        deliveries.adapter, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD)
     )
     scenario.sink.dies_after = 6
     worker = scenario.worker(hold=True)
     await worker.plan()
     await worker.dispatcher.step()
-    await scenario.sink.silent.wait()
+    await scenario.sink.hanging.wait()
     await kill(worker)
     scenario.sink.dies_after = None
     scenario.stage.clock.ms += LEASE_MS + 1
@@ -310,7 +310,7 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Su
 
 
 async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(deliveries: Subject[WholeNotices]):
-    scenario = await House.build(deliveries.it)
+    scenario = await DeliveryScenario.build(deliveries.adapter)
     scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 500", code=500)] * 1_000
     worker = scenario.worker()
     await worker.plan()

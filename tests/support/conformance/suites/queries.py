@@ -17,7 +17,7 @@ from veltrix.ports.queries import Filter, PoolView
 
 
 async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     spec = event_spec(
         pools=(PoolSpec("main", 2), PoolSpec("extra", 5)),
         categories=(category("std"), category("more", "main", "extra")),
@@ -28,77 +28,77 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Subject
     coded = owner.register(event, "anna", "more")
     coded.body.access_code = "h"  # type: ignore[union-attr]  # a Register has one
     await owner.decide(coded, owner.register(event), owner.register(event))
-    view = await ledger.it.event(event)
+    view = await ledger.adapter.event(event)
     assert view is not None
     assert view.event.spec == spec
     assert view.event.status is EventStatus.OPEN
     assert view.pools == (PoolView("main", 2, 2, 0), PoolView("extra", 5, 1, 4))
     assert (view.waiting, view.partition, view.next_offset) == (1, 0, 5)
     assert view.code_uses == {"h": 1}
-    assert await ledger.it.event("evt_none") is None
+    assert await ledger.adapter.event("evt_none") is None
 
 
 async def test_event_view_reflects_a_committed_capacity_change(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(5))
     for _ in range(3):
-        await owner.registered(event)
-    before = await ledger.it.event(event)
-    await owner.decide(owner.ask(ChangeEvent(with_capacity(event_spec(5), main=1), 2), event))
-    after = await ledger.it.event(event)
+        await owner.create_registration(event)
+    before = await ledger.adapter.event(event)
+    await owner.decide(owner.envelope(ChangeEvent(with_capacity(event_spec(5), main=1), 2), event))
+    after = await ledger.adapter.event(event)
     assert before is not None and after is not None
     assert (before.event.version, after.event.version) == (2, 3)
     assert after.pools == (PoolView("main", 1, 3, 0),)
 
 
 async def test_an_event_is_found_by_its_slug(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    stored = await ledger.it.event_by_slug("org_1", "conf")
+    stored = await ledger.adapter.event_by_slug("org_1", "conf")
     assert stored is not None and stored.event.id == event
-    assert await ledger.it.event_by_slug("org_2", "conf") is None
-    assert await ledger.it.event_by_slug("org_1", "none") is None
+    assert await ledger.adapter.event_by_slug("org_2", "conf") is None
+    assert await ledger.adapter.event_by_slug("org_1", "none") is None
 
 
 async def test_organizers_with_events_are_listed_by_name(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
-    assert await ledger.it.organizers(10) == []
+    owner = await gateway(ledger.adapter)
+    assert await ledger.adapter.organizers(10) == []
     for organizer, slug in (("org_2", "a"), ("org_1", "a"), ("org_2", "b"), ("Org_3", "a")):
-        envelope = owner.ask(CreateEvent(event_spec(slug=slug), "key_hash"))
+        envelope = owner.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
         envelope.organizer = organizer
         await owner.decide(envelope)
-    assert await ledger.it.organizers(10) == ["Org_3", "org_1", "org_2"]
-    assert await ledger.it.organizers(1) == ["Org_3"]
+    assert await ledger.adapter.organizers(10) == ["Org_3", "org_1", "org_2"]
+    assert await ledger.adapter.organizers(1) == ["Org_3"]
 
 
 async def test_organizers_events_are_paged_by_id(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     ids = sorted([await owner.create(event_spec(slug=f"conf-{number}")) for number in range(5)])
-    foreign = owner.ask(CreateEvent(event_spec(), "key_hash"))
+    foreign = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     foreign.organizer = "org_2"
     await owner.decide(foreign)
-    first = await ledger.it.events("org_1", "", 2)
-    rest = await ledger.it.events("org_1", first[-1].event.id, 10)
+    first = await ledger.adapter.events("org_1", "", 2)
+    rest = await ledger.adapter.events("org_1", first[-1].event.id, 10)
     assert [view.event.id for view in (*first, *rest)] == ids
-    assert len(await ledger.it.events("org_2", "", 10)) == 1
-    assert await ledger.it.event_ids("org_1") == ids
+    assert len(await ledger.adapter.events("org_2", "", 10)) == 1
+    assert await ledger.adapter.event_ids("org_1") == ids
 
 
 async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(4, waitlist=Waitlist(10)))
     other = await owner.create(event_spec(slug="other"))
-    registrations = [await owner.registered(event, f"person-{number % 3}") for number in range(7)]
-    await owner.registered(other, "person-0")
-    await owner.decide(owner.ask(Cancel(registrations[0].id), event))
-    current = [await ledger.it.registration(registration.id) for registration in registrations]
+    registrations = [await owner.create_registration(event, f"person-{number % 3}") for number in range(7)]
+    await owner.create_registration(other, "person-0")
+    await owner.decide(owner.envelope(Cancel(registrations[0].id), event))
+    current = [await ledger.adapter.registration(registration.id) for registration in registrations]
 
     async def page(after: int, limit: int, **wanted: object) -> list[str]:
-        stored = await ledger.it.registrations(Filter(event, **wanted), after, limit)  # type: ignore[arg-type]  # by name
+        stored = await ledger.adapter.registrations(Filter(event, **wanted), after, limit)  # type: ignore[arg-type]  # by name
         return [registration.id for registration in stored]
 
     ids = [registration.id for registration in registrations]
-    assert await ledger.it.registrations(Filter(event), -1, 100) == current
+    assert await ledger.adapter.registrations(Filter(event), -1, 100) == current
     assert await page(-1, 3) == ids[:3]
     assert await page(registrations[2].arrival, 3) == ids[3:6]
     assert await page(registrations[6].arrival, 3) == []
@@ -109,55 +109,60 @@ async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Sub
     assert await page(registrations[0].arrival, 1, person="person-0") == [ids[3]]
     assert await page(-1, 10, person="person-0", statuses=frozenset({waiting})) == [ids[6]]
     assert await page(-1, 10, person="nobody") == []
-    assert await ledger.it.registrations(Filter("evt_none"), -1, 10) == []
+    assert await ledger.adapter.registrations(Filter("evt_none"), -1, 10) == []
 
 
 async def test_transferred_registration_is_found_only_by_its_new_holder(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
-    first = await owner.registered(event, "anna")
-    await owner.decide(owner.ask(Transfer(first.id, "berta", sealed("cmd_b")), event))
-    assert await ledger.it.registrations(Filter(event, person="anna"), -1, 10) == []
-    (stored,) = await ledger.it.registrations(Filter(event, person="berta"), -1, 10)
+    first = await owner.create_registration(event, "anna")
+    await owner.decide(owner.envelope(Transfer(first.id, "berta", sealed("cmd_b")), event))
+    assert await ledger.adapter.registrations(Filter(event, person="anna"), -1, 10) == []
+    (stored,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
     assert (stored.id, stored.person, stored.holder) == (first.id, "berta", 2)
-    assert await ledger.it.registration(first.id) == stored
-    assert await ledger.it.registration("reg_none") is None
+    assert await ledger.adapter.registration(first.id) == stored
+    assert await ledger.adapter.registration("reg_none") is None
 
 
 async def test_a_rare_status_is_found_in_a_long_list(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(3_000))
     for _ in range(6):
         await owner.decide(*(owner.register(event) for _ in range(400)))
-    registrations = await ledger.it.registrations(Filter(event), -1, 10_000)
+    registrations = await ledger.adapter.registrations(Filter(event), -1, 10_000)
     assert len(registrations) == 2_400
     cancelled = [registrations[number] for number in (0, 999, 1_000, 2_399)]
-    await owner.decide(*(owner.ask(Cancel(registration.id), event) for registration in cancelled))
+    await owner.decide(*(owner.envelope(Cancel(registration.id), event) for registration in cancelled))
     wanted = Filter(event, frozenset({RegistrationStatus.CANCELLED}))
-    stored = await ledger.it.registrations(wanted, -1, 10)
+    stored = await ledger.adapter.registrations(wanted, -1, 10)
     assert [registration.id for registration in stored] == [registration.id for registration in cancelled]
 
 
 async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(10)))
-    registrations = [await owner.registered(event) for _ in range(5)]
-    assert [await ledger.it.waiting_ahead(registration) for registration in registrations[1:]] == [0, 1, 2, 3]
-    await owner.decide(owner.ask(Cancel(registrations[2].id), event))
-    assert [await ledger.it.waiting_ahead(registration) for registration in registrations[3:]] == [1, 2]
+    registrations = [await owner.create_registration(event) for _ in range(5)]
+    assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[1:]] == [
+        0,
+        1,
+        2,
+        3,
+    ]
+    await owner.decide(owner.envelope(Cancel(registrations[2].id), event))
+    assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[3:]] == [1, 2]
 
 
 async def test_history_lists_every_decision_about_a_person_in_one_event(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event, other = await owner.create(), await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
     refused = owner.register(event, "anna", "nowhere")
-    transfer = owner.ask(OpenEvent(), event)
+    transfer = owner.envelope(OpenEvent(), event)
     first_batch = await owner.decide(
         first, refused, owner.register(event, "bob"), owner.register(other, "anna"), first
     )
     transfer.body = Transfer(first_batch.registrations[1].id, "anna", sealed(transfer.id))
-    erased = owner.ask(ErasePerson("anna"), event)
+    erased = owner.envelope(ErasePerson("anna"), event)
     second_batch = await owner.decide(transfer, erased)
     decisions = [*first_batch.decisions, *second_batch.decisions]
     about_anna = [decision for decision in decisions if decision.person == "anna" and decision.event == event]
@@ -168,49 +173,49 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(ledger: 
         "transfer",
         "erase_person",
     ]
-    history = await ledger.it.history(event, "anna", -1, 10)
+    history = await ledger.adapter.history(event, "anna", -1, 10)
     assert [decision for decision, _ in history] == about_anna
     facts = {fact.seq: fact for fact in [*first_batch.facts, *second_batch.facts]}
     assert [fact for _, fact in history] == [
         None if decision.own_seq is None else facts[decision.own_seq] for decision in about_anna
     ]
-    assert await ledger.it.history(event, "anna", -1, 2) == history[:2]
-    assert await ledger.it.history(event, "anna", history[1][0].offset, 2) == history[2:4]
-    assert await ledger.it.history(event, "nobody", -1, 10) == []
+    assert await ledger.adapter.history(event, "anna", -1, 2) == history[:2]
+    assert await ledger.adapter.history(event, "anna", history[1][0].offset, 2) == history[2:4]
+    assert await ledger.adapter.history(event, "nobody", -1, 10) == []
 
 
 async def test_original_decision_is_found_by_command_id(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
-    command, refused, no_op = owner.register(event), owner.register(event), owner.ask(OpenEvent(), event)
+    command, refused, no_op = owner.register(event), owner.register(event), owner.envelope(OpenEvent(), event)
     changes = await owner.decide(command, refused, no_op, command)
-    stored = await ledger.it.decision(command.id)
+    stored = await ledger.adapter.decision(command.id)
     assert stored == (changes.decisions[0], changes.facts[0])
-    refusal = await ledger.it.decision(refused.id)
+    refusal = await ledger.adapter.decision(refused.id)
     assert refusal is not None
     assert (refusal[0].outcome, refusal[0].refusal) == (Outcome.REFUSED, Refusal.FULL)
     assert refusal[1] is not None and refusal[1].fact.kind is FactKind.REGISTRATION_REFUSED
-    assert await ledger.it.decision(no_op.id) == (changes.decisions[2], None)
-    assert await ledger.it.decision("cmd_none") is None
-    assert await ledger.it.decision("") is None
+    assert await ledger.adapter.decision(no_op.id) == (changes.decisions[2], None)
+    assert await ledger.adapter.decision("cmd_none") is None
+    assert await ledger.adapter.decision("") is None
 
 
 async def test_quarantined_records_are_listed(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     changes = await owner.prepare(b"garbage", b"poison")
     changes.decisions[1].outcome = Outcome.QUARANTINED
     changes.decisions[1].detail = "it raised"
-    await ledger.it.commit(changes)
-    assert await ledger.it.quarantined(0) == {1: "it raised"}
-    assert await ledger.it.quarantined(1) == {}
+    await ledger.adapter.commit(changes)
+    assert await ledger.adapter.quarantined(0) == {1: "it raised"}
+    assert await ledger.adapter.quarantined(1) == {}
 
 
 async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event = await owner.create()
     await owner.decide(*(owner.register(event) for _ in range(4)))
-    before = await rows(ledger.it)
-    reading = ledger.it.rows()
+    before = await rows(ledger.adapter)
+    reading = ledger.adapter.rows()
     first = await anext(reading)
     assert first[0] == "partitions"
     assert first[1][:3] == (0, "log-1", 6)
@@ -226,22 +231,22 @@ async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: Subject[WholeL
 
 
 async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: Subject[WholeLedger]):
-    await ledger.it.barrier()
-    await ledger.it.close()
+    await ledger.adapter.barrier()
+    await ledger.adapter.close()
     with pytest.raises(Unavailable):
-        await ledger.it.barrier()
+        await ledger.adapter.barrier()
     with pytest.raises(Unavailable):
-        await ledger.it.event("evt_none")
+        await ledger.adapter.event("evt_none")
 
 
 async def test_earlier_finds_the_first_active_registration_of_the_same_contact(ledger: Subject[WholeLedger]):
-    owner = await gateway(ledger.it)
+    owner = await gateway(ledger.adapter)
     event, other = await owner.create(event_spec(20)), await owner.create(event_spec(20, slug="other"))
-    elsewhere = await owner.registered(other, "anna")
-    first, second, third = [await owner.registered(event, "anna") for _ in range(3)]
-    alone = await owner.registered(event, "berta")
+    elsewhere = await owner.create_registration(other, "anna")
+    first, second, third = [await owner.create_registration(event, "anna") for _ in range(3)]
+    alone = await owner.create_registration(event, "berta")
     registrations = [elsewhere, first, second, third, alone]
-    assert await ledger.it.earlier(registrations) == {second.id: first.id, third.id: first.id}
-    await owner.decide(owner.ask(Cancel(first.id), event))
-    assert await ledger.it.earlier(registrations) == {third.id: second.id}
-    assert await ledger.it.earlier([]) == {}
+    assert await ledger.adapter.earlier(registrations) == {second.id: first.id, third.id: first.id}
+    await owner.decide(owner.envelope(Cancel(first.id), event))
+    assert await ledger.adapter.earlier(registrations) == {third.id: second.id}
+    assert await ledger.adapter.earlier([]) == {}

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 from tests.support.conformance.batches import CommandGateway, gateway
-from tests.support.conformance.on_postgres import opened_server, settings_of
+from tests.support.conformance.on_postgres import open_pool, settings_of
 from tests.support.conformance.postgres_faults import superuser
-from tests.support.conformance.ticketing_examples import conference, registered, ticketing
+from tests.support.conformance.ticketing_examples import conference, register_with_addons, ticketing_gateway
 from tests.support.domain.partition import event_spec
 from tests.support.engines import PostgresServer
 from tests.support.manual_clock import ManualClock
@@ -46,7 +46,7 @@ Plant = Callable[[str], Awaitable[None]]
 
 
 @dataclass
-class Looked:
+class CheckedLedger:
     """A ledger, its sample reader, and `plant`, which runs SQL that bypasses constraints."""
 
     ledger: Any
@@ -67,7 +67,7 @@ class Looked:
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
-async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Looked]:
+async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[CheckedLedger]:
     """An empty ledger on SQLite or PostgreSQL."""
     if request.param == "sqlite":
         ledger = await SqliteLedger.open(tmp_path / "ledger.db")
@@ -80,12 +80,12 @@ async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
             database.commit()
             database.close()
 
-        yield Looked(ledger, samples, plant, MemoryNotices(), Metrics())
+        yield CheckedLedger(ledger, samples, plant, MemoryNotices(), Metrics())
         await samples.close()
         await ledger.close()
         return
     server: PostgresServer = request.getfixturevalue("postgres_server")
-    await (await opened_server(tmp_path, server, PROCESSING)).close()
+    await (await open_pool(tmp_path, server, PROCESSING)).close()
     processing = await Postgres.open(settings_of(server, PROCESSING))
     notification = await Postgres.open(settings_of(server, NOTIFICATION))
 
@@ -101,21 +101,21 @@ async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
             )
 
     # What the checker runs as in a cluster: a role that may only read the ledger.
-    yield Looked(
+    yield CheckedLedger(
         PostgresLedger(processing), PostgresSamples(notification), plant_there, MemoryNotices(), Metrics()
     )
     await notification.close()
     await processing.close()
 
 
-async def sold(looked: Looked, rules: int = limits.NEWEST_RULES) -> tuple[CommandGateway, str]:
+async def sell_tickets(looked: CheckedLedger, rules: int = limits.NEWEST_RULES) -> tuple[CommandGateway, str]:
     """Create an event with five sold tickets and one cancellation."""
     owner = await gateway(looked.ledger)
-    await owner.decide(owner.ask(AdoptRules(rules)))
+    await owner.decide(owner.envelope(AdoptRules(rules)))
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
-    cancelled = await owner.registered(event)
-    await owner.decide(owner.ask(Cancel(cancelled.id, None), event))
+    cancelled = await owner.create_registration(event)
+    await owner.decide(owner.envelope(Cancel(cancelled.id, None), event))
     await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     return owner, event
 
@@ -141,7 +141,7 @@ def notices_of(numbered: NumberedFact) -> list[Notice]:
     ]
 
 
-async def planned(looked: Looked, *, but_for: int = -1) -> None:
+async def plan_notices(looked: CheckedLedger, *, but_for: int = -1) -> None:
     """Record the notices of all facts except number `but_for`, as the planner does."""
     head = await looked.ledger.head(0)
     facts = await looked.ledger.facts(0, 0, 100)
@@ -149,45 +149,45 @@ async def planned(looked: Looked, *, but_for: int = -1) -> None:
     await looked.notices.record(0, 0, head.next_seq - 1, Planned(notices=notices))
 
 
-async def test_samples_match_the_ledgers_pools_tickets_and_offsets(looked: Looked) -> None:
-    assert await looked.samples.decisions(0, 10) is None
-    assert await looked.samples.facts(0, 10) is None
-    assert await looked.samples.balance("evt_none") is None
-    owner, event = await sold(looked)
-    assert await looked.samples.events("", 10) == [event]
-    assert await looked.samples.events(event, 10) == []
-    balance = await looked.samples.balance(event)
+async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledger: CheckedLedger) -> None:
+    assert await checked_ledger.samples.decisions(0, 10) is None
+    assert await checked_ledger.samples.facts(0, 10) is None
+    assert await checked_ledger.samples.balance("evt_none") is None
+    owner, event = await sell_tickets(checked_ledger)
+    assert await checked_ledger.samples.events("", 10) == [event]
+    assert await checked_ledger.samples.events(event, 10) == []
+    balance = await checked_ledger.samples.balance(event)
     assert balance is not None
     assert {pool: numbers.taken for pool, numbers in balance.pools.items()} == {"main": 5}
     assert dict(balance.seats) == {"std": 5}
     offset, seq = owner.state.next_offset, owner.state.next_seq
-    assert await looked.samples.decisions(0, 1_000) == Run(offset, 0, offset - 1, offset)
-    assert await looked.samples.decisions(0, 2) == Run(2, offset - 2, offset - 1, offset)
-    assert await looked.samples.facts(0, 1_000) == Run(seq - 1, 1, seq - 1, seq)
+    assert await checked_ledger.samples.decisions(0, 1_000) == Run(offset, 0, offset - 1, offset)
+    assert await checked_ledger.samples.decisions(0, 2) == Run(2, offset - 2, offset - 1, offset)
+    assert await checked_ledger.samples.facts(0, 1_000) == Run(seq - 1, 1, seq - 1, seq)
 
 
-async def test_waitlisted_addons_do_not_count_as_taken_seats(looked: Looked) -> None:
-    owner = await ticketing(looked.ledger)
+async def test_waitlisted_addons_do_not_count_as_taken_seats(checked_ledger: CheckedLedger) -> None:
+    owner = await ticketing_gateway(checked_ledger.ledger)
     event = await owner.create(conference())
     for _ in range(4):
-        await registered(owner, event, "workshop", "dinner")
-    balance = await looked.samples.balance(event)
+        await register_with_addons(owner, event, "workshop", "dinner")
+    balance = await checked_ledger.samples.balance(event)
     assert balance is not None
     assert dict(balance.seats) == {"std": 3, "workshop": 1, "dinner": 2}
-    await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
-    await planned(looked)
-    await looked.checker().round()
-    assert looked.violations() == {}
+    await checked_ledger.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
+    await plan_notices(checked_ledger)
+    await checked_ledger.checker().round()
+    assert checked_ledger.violations() == {}
 
 
-async def test_consistent_ledger_passes_every_invariant(looked: Looked) -> None:
-    await sold(looked)
-    await planned(looked)
-    checker = looked.checker()
+async def test_consistent_ledger_passes_every_invariant(checked_ledger: CheckedLedger) -> None:
+    await sell_tickets(checked_ledger)
+    await plan_notices(checked_ledger)
+    checker = checked_ledger.checker()
     await checker.round()
     await checker.round()
-    assert looked.violations() == {}
-    page = looked.metrics.page()[0].decode()
+    assert checked_ledger.violations() == {}
+    page = checked_ledger.metrics.page()[0].decode()
     counts = [line for line in page.splitlines() if line.startswith("veltrix_invariant_checks_total{")]
     assert counts
     assert [line for line in counts if line.endswith(" 0.0")] == []
@@ -207,50 +207,50 @@ async def test_consistent_ledger_passes_every_invariant(looked: Looked) -> None:
     ],
 )
 async def test_planted_violation_is_counted_and_logged_once(
-    looked: Looked, invariant: str, statement: str
+    checked_ledger: CheckedLedger, invariant: str, statement: str
 ) -> None:
-    await sold(looked)
-    await planned(looked)
-    checker = looked.checker()
+    await sell_tickets(checked_ledger)
+    await plan_notices(checked_ledger)
+    checker = checked_ledger.checker()
     await checker.round()
-    assert looked.violations() == {}
-    await looked.plant(statement)
+    assert checked_ledger.violations() == {}
+    await checked_ledger.plant(statement)
     with captured() as lines:
         await checker.round()
         await checker.round()
-    assert invariant in looked.violations()
+    assert invariant in checked_ledger.violations()
     logged = [line for line in lines if line["message"] == "invariant_violated"]
     assert [line["invariant"] for line in logged].count(invariant) == 1
     assert all(line["level"] == "error" and line["found"] for line in logged)
 
 
-async def test_fact_without_its_notice_is_a_violation(looked: Looked) -> None:
-    owner, _ = await sold(looked)
-    await planned(looked, but_for=owner.state.next_seq - 1)
+async def test_fact_without_its_notice_is_a_violation(checked_ledger: CheckedLedger) -> None:
+    owner, _ = await sell_tickets(checked_ledger)
+    await plan_notices(checked_ledger, but_for=owner.state.next_seq - 1)
     with captured() as lines:
-        await looked.checker().round()
-    assert looked.violations() == {"decisions_have_notices": 1.0}
+        await checked_ledger.checker().round()
+    assert checked_ledger.violations() == {"decisions_have_notices": 1.0}
     [logged] = [line for line in lines if line["message"] == "invariant_violated"]
     assert logged["found"] == f"fact {owner.state.next_seq - 1} has no notice"
 
 
-async def test_missing_notice_under_older_rules_is_not_a_violation(looked: Looked) -> None:
+async def test_missing_notice_under_older_rules_is_not_a_violation(checked_ledger: CheckedLedger) -> None:
     """An earlier release may not have sent a notice for that kind of fact."""
-    owner, _ = await sold(looked, limits.NEWEST_RULES - 1)
-    await planned(looked, but_for=owner.state.next_seq - 1)
-    await owner.decide(owner.ask(AdoptRules(limits.NEWEST_RULES)))
-    await looked.checker().round()
-    assert looked.violations() == {}
+    owner, _ = await sell_tickets(checked_ledger, limits.NEWEST_RULES - 1)
+    await plan_notices(checked_ledger, but_for=owner.state.next_seq - 1)
+    await owner.decide(owner.envelope(AdoptRules(limits.NEWEST_RULES)))
+    await checked_ledger.checker().round()
+    assert checked_ledger.violations() == {}
 
 
-async def test_closed_sample_reader_raises_unavailable(looked: Looked) -> None:
-    close = getattr(looked.samples, "close", None)
+async def test_closed_sample_reader_raises_unavailable(checked_ledger: CheckedLedger) -> None:
+    close = getattr(checked_ledger.samples, "close", None)
     if close is None:
-        await looked.samples._postgres.close()  # type: ignore[attr-defined] # PostgreSQL's own pool
+        await checked_ledger.samples._postgres.close()  # type: ignore[attr-defined] # PostgreSQL's own pool
     else:
         await close()
     with pytest.raises(Unavailable):
-        await looked.samples.events("", 1)
+        await checked_ledger.samples.events("", 1)
 
 
 async def test_closing_sqlite_samples_waits_for_a_cancelled_read(tmp_path: Path) -> None:
@@ -278,7 +278,7 @@ async def test_closing_sqlite_samples_waits_for_a_cancelled_read(tmp_path: Path)
     await ledger.close()
 
 
-async def test_second_checker_waits_until_the_first_stops(looked: Looked) -> None:
+async def test_second_checker_waits_until_the_first_stops(checked_ledger: CheckedLedger) -> None:
     running = asyncio.Event()
 
     class Signals(Metrics):
@@ -290,8 +290,10 @@ async def test_second_checker_waits_until_the_first_stops(looked: Looked) -> Non
 
     cluster = MemoryCluster()
     coordinators = [MemoryCoordinator(cluster), MemoryCoordinator(cluster)]
-    first = looked.checker()
-    second = Checker(looked.samples, looked.ledger, looked.notices, SystemClock(), Signals(), 1)
+    first = checked_ledger.checker()
+    second = Checker(
+        checked_ledger.samples, checked_ledger.ledger, checked_ledger.notices, SystemClock(), Signals(), 1
+    )
     tasks = [asyncio.create_task(first.run(coordinators[0]))]
     await asyncio.sleep(0)
     tasks.append(asyncio.create_task(second.run(coordinators[1])))
@@ -306,17 +308,17 @@ async def test_second_checker_waits_until_the_first_stops(looked: Looked) -> Non
 
 
 async def test_checker_pauses_after_counting_many_tickets(
-    looked: Looked, monkeypatch: pytest.MonkeyPatch
+    checked_ledger: CheckedLedger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The pause keeps the checker's load independent of the size of events."""
-    await sold(looked)
+    await sell_tickets(checked_ledger)
     monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
-    checker, clock = looked.checker(), ManualClock()
+    checker, clock = checked_ledger.checker(), ManualClock()
     checker.clock = clock
     await checker.round()
-    await looked.plant("UPDATE pools SET taken = taken + 1")
+    await checked_ledger.plant("UPDATE pools SET taken = taken + 1")
     await checker.round()
-    assert "pools_balance" not in looked.violations()
+    assert "pools_balance" not in checked_ledger.violations()
     clock.ms += 600_000
     await checker.round()
-    assert looked.violations()["pools_balance"] == 1
+    assert checked_ledger.violations()["pools_balance"] == 1

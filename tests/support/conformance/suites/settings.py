@@ -18,39 +18,39 @@ FIRST = SettingsDocument(
 
 
 async def test_cluster_settings_are_initially_empty(cluster_settings: Subject[ClusterSettings]):
-    assert await cluster_settings.it.get() == SettingsDocument()
-    assert await cluster_settings.it.history() == []
-    assert await cluster_settings.it.version(1) is None
+    assert await cluster_settings.adapter.get() == SettingsDocument()
+    assert await cluster_settings.adapter.history() == []
+    assert await cluster_settings.adapter.version(1) is None
 
 
 async def test_saved_settings_are_visible_to_other_processes_and_in_history(
     cluster_settings: Subject[ClusterSettings],
 ):
     other = await cluster_settings.another()
-    await cluster_settings.it.set(FIRST)
+    await cluster_settings.adapter.set(FIRST)
     assert await other.get() == FIRST
     second = SettingsDocument(2, {"logging.level": "debug"}, changed_by="ops")
     await other.set(second)
-    assert await cluster_settings.it.get() == second
-    assert await cluster_settings.it.history() == [second, FIRST]
+    assert await cluster_settings.adapter.get() == second
+    assert await cluster_settings.adapter.history() == [second, FIRST]
     assert await other.version(1) == FIRST
 
 
 async def test_only_one_update_to_the_next_settings_version_succeeds(
     cluster_settings: Subject[ClusterSettings],
 ):
-    await cluster_settings.it.set(FIRST)
+    await cluster_settings.adapter.set(FIRST)
     for version in (0, 1, 3):
         with pytest.raises(Rejected, match="current version is 1"):
-            await cluster_settings.it.set(replace(FIRST, version=version))
-    assert await cluster_settings.it.get() == FIRST
+            await cluster_settings.adapter.set(replace(FIRST, version=version))
+    assert await cluster_settings.adapter.get() == FIRST
     second = [SettingsDocument(2, {"log.undecided_max": 1_000 + number}) for number in range(8)]
     results = await asyncio.gather(
-        *(cluster_settings.it.set(document) for document in second), return_exceptions=True
+        *(cluster_settings.adapter.set(document) for document in second), return_exceptions=True
     )
     assert sum(result is None for result in results) == 1
     assert all(result is None or isinstance(result, Rejected) for result in results)
-    assert await cluster_settings.it.get() == second[results.index(None)]
+    assert await cluster_settings.adapter.get() == second[results.index(None)]
 
 
 async def test_watch_yields_each_settings_version_until_closed(cluster_settings: Subject[ClusterSettings]):
@@ -59,7 +59,7 @@ async def test_watch_yields_each_settings_version_until_closed(cluster_settings:
     assert await anext(watch) == SettingsDocument()
     for version in range(1, 4):
         document = replace(FIRST, version=version)
-        await cluster_settings.it.set(document)
+        await cluster_settings.adapter.set(document)
         async with asyncio.timeout(2.0):
             assert await anext(watch) == document
     ending = asyncio.ensure_future(anext(watch))
@@ -74,6 +74,6 @@ async def test_settings_history_keeps_only_the_newest_versions(
 ):
     monkeypatch.setattr(limits, "SETTINGS_HISTORY_MAX", 3)
     for version in range(1, 6):
-        await cluster_settings.it.set(replace(FIRST, version=version))
-    assert [document.version for document in await cluster_settings.it.history()] == [5, 4, 3]
-    assert await cluster_settings.it.version(2) is None
+        await cluster_settings.adapter.set(replace(FIRST, version=version))
+    assert [document.version for document in await cluster_settings.adapter.history()] == [5, 4, 3]
+    assert await cluster_settings.adapter.version(2) is None

@@ -7,7 +7,13 @@ from typing import Any
 
 from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import rows
-from tests.support.conformance.ticketing_examples import asking, conference, registered, ticketing, with_guest
+from tests.support.conformance.ticketing_examples import (
+    conference,
+    register_command,
+    register_with_addons,
+    ticketing_gateway,
+    with_guest,
+)
 from tests.support.domain.partition import sealed
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
@@ -30,7 +36,7 @@ from veltrix.ports.queries import Filter
 DAY_MS = 24 * 3_600_000
 
 
-async def loaded(ledger: WholeLedger, event: str) -> EventState:
+async def load_event(ledger: WholeLedger, event: str) -> EventState:
     """Load the event's state, as a new partition owner would."""
     state = (await ledger.load(0, Needs(events={event}))).events[event]
     assert state is not None
@@ -38,98 +44,98 @@ async def loaded(ledger: WholeLedger, event: str) -> EventState:
 
 
 async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
-    await registered(owner, event, "workshop", "dinner")
-    first = await registered(owner, event, "dinner")
-    both = await registered(owner, event, "workshop", "dinner")
-    party = await registered(owner, event, "workshop", tickets=2)
+    await register_with_addons(owner, event, "workshop", "dinner")
+    first = await register_with_addons(owner, event, "dinner")
+    both = await register_with_addons(owner, event, "workshop", "dinner")
+    party = await register_with_addons(owner, event, "workshop", tickets=2)
     assert party.status is RegistrationStatus.WAITLISTED
-    await owner.decide(owner.ask(ChooseAddOn(first.id, first.seats[0].number, "workshop"), event))
-    before, after = owner.state.events[event], await loaded(ledger.it, event)
+    await owner.decide(owner.envelope(ChooseAddOn(first.id, first.seats[0].number, "workshop"), event))
+    before, after = owner.state.events[event], await load_event(ledger.adapter, event)
     assert before is not None
     assert sorted(after.waiting.lines()) == sorted(before.waiting.lines())
     assert (after.waiting.parties, after.waiting.addons) == (4, 3)
     assert after.registrations.keys() == {first.id, both.id, party.id}
-    await owner.decide(owner.ask(Cancel(both.id), event))
-    after = await loaded(ledger.it, event)
+    await owner.decide(owner.envelope(Cancel(both.id), event))
+    after = await load_event(ledger.adapter, event)
     assert after.registrations.keys() == {first.id, party.id}
 
 
 async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     pools = (PoolSpec("main", 2_000), PoolSpec("workshop", 1), PoolSpec("dinner", 1))
     event = await owner.create(conference(pools=pools, waitlist=Waitlist(5_000)))
     for _ in range(3):
-        await owner.decide(*(asking(owner, event, None, "workshop", "dinner") for _ in range(400)))
-    after = await loaded(ledger.it, event)
+        await owner.decide(*(register_command(owner, event, None, "workshop", "dinner") for _ in range(400)))
+    after = await load_event(ledger.adapter, event)
     assert (len(after.registrations), after.waiting.addons) == (1_199, 2 * 1_199)
 
 
 async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
     async def statuses() -> list[object]:
-        return [row[3] for _, row in await rows(ledger.it, "seats")]
+        return [row[3] for _, row in await rows(ledger.adapter, "seats")]
 
-    first = await registered(owner, event, "workshop", "dinner", tickets=2)
-    second = await registered(owner, event, "workshop")
-    third = await registered(owner, event, "workshop")
+    first = await register_with_addons(owner, event, "workshop", "dinner", tickets=2)
+    second = await register_with_addons(owner, event, "workshop")
+    third = await register_with_addons(owner, event, "workshop")
     assert third.status is RegistrationStatus.WAITLISTED
     assert await statuses() == [*["confirmed"] * 5, "addon_waiting", "waitlisted", "full"]
     await owner.decide(
-        owner.ask(Cancel(first.id, 3), event),
-        owner.ask(Transfer(first.id, "berta", sealed("cmd_b"), 2), event),
+        owner.envelope(Cancel(first.id, 3), event),
+        owner.envelope(Transfer(first.id, "berta", sealed("cmd_b"), 2), event),
     )
     assert await statuses() == [
         *("confirmed", "passed_on", "cancelled", "confirmed"),
         *("confirmed", "confirmed", "waitlisted", "full", "confirmed"),
     ]
-    await owner.decide(owner.ask(Cancel(second.id), event))
+    await owner.decide(owner.envelope(Cancel(second.id), event))
     assert (await statuses())[4:8] == ["cancelled", "cancelled", "confirmed", "full"]
-    (pools,) = [view.pools for view in [await ledger.it.event(event)] if view is not None]
+    (pools,) = [view.pools for view in [await ledger.adapter.event(event)] if view is not None]
     assert [pool.taken for pool in pools] == [3, 0, 1]
 
 
 async def test_addons_do_not_count_towards_a_persons_limit(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
-    await registered(owner, event, "workshop", "dinner", person="anna", tickets=2)
-    people = (await ledger.it.load(0, Needs(people={(event, "anna")}))).people
+    await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
+    people = (await ledger.adapter.load(0, Needs(people={(event, "anna")}))).people
     assert people == {(event, "anna"): Person(1, 2)}
 
 
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     ledger: Subject[WholeLedger], clock: ManualClock
 ):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     event = await owner.create(conference(payment=payment))
     clock.ms = owner.now_ms + 30_000  # decided half a minute after it was asked for
-    registrations = [await registered(owner, event) for _ in range(2)]
+    registrations = [await register_with_addons(owner, event) for _ in range(2)]
     chosen = [
-        owner.ask(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+        owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
         for registration in registrations
     ]
     late, paid = (await owner.decide(*chosen)).registrations
     assert late.status is RegistrationStatus.CONFIRMED
     await owner.decide(
-        owner.ask(RecordPayment(paid.id, paid.person, 500), event),
-        owner.ask(ChangeAnswers(late.id, late.person, sealed("cmd_a"), 1), event),
+        owner.envelope(RecordPayment(paid.id, paid.person, 500), event),
+        owner.envelope(ChangeAnswers(late.id, late.person, sealed("cmd_a"), 1), event),
     )
     deadline_ms = owner.now_ms + 7 * DAY_MS
     clock.ms = deadline_ms + 29_999
-    assert await ledger.it.due(0, clock.ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, 10) == []
     clock.ms += 1
     due = Due("org_1", event, late.id, 1, deadline_ms)
-    assert await ledger.it.due(0, clock.ms, 10) == [due]
-    assert await ledger.it.due(0, deadline_ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, 10) == [due]
+    assert await ledger.adapter.due(0, deadline_ms, 10) == []
     owner.now_ms = clock.ms
-    ended = await owner.decide(owner.ask(ExpireHold(late.id, due.hold_number), event))
+    ended = await owner.decide(owner.envelope(ExpireHold(late.id, due.hold_number), event))
     assert [numbered.fact.kind for numbered in ended.facts] == [FactKind.ADDON_EXPIRED]
-    assert await ledger.it.due(0, clock.ms + 1, 10) == []
-    assert [row[3] for _, row in await rows(ledger.it, "seats")] == [
+    assert await ledger.adapter.due(0, clock.ms + 1, 10) == []
+    assert [row[3] for _, row in await rows(ledger.adapter, "seats")] == [
         *["confirmed"] * 2,
         "expired",
         "confirmed",
@@ -137,84 +143,86 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
 
 
 async def test_held_addon_is_due_when_its_event_ends_early(ledger: Subject[WholeLedger], clock: ManualClock):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=60))
     event = await owner.create(conference(payment=payment))
     clock.ms = owner.now_ms
-    registration = await registered(owner, event)
-    await owner.decide(owner.ask(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event))
+    registration = await register_with_addons(owner, event)
+    await owner.decide(
+        owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+    )
     moved = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
-    await owner.decide(owner.ask(ChangeEvent(moved, 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(moved, 2), event))
     clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
     event_end = Due("org_1", event, "", 0, ends_ms)
-    assert await ledger.it.due(0, ends_ms + 1, 10) == [event_end]
-    due = await ledger.it.due(0, ends_ms + 1, 10, outlasting=True)
+    assert await ledger.adapter.due(0, ends_ms + 1, 10) == [event_end]
+    due = await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True)
     assert due == [Due("org_1", event, registration.id, 1, ends_ms - 1), event_end]
 
 
 async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     ledger: Subject[WholeLedger],
 ):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
-    first = await registered(owner, event, "workshop", person="anna", tickets=2)
-    changes = await owner.decide(owner.ask(Transfer(first.id, "berta", sealed("cmd_b"), 1), event))
-    (received,) = await ledger.it.registrations(Filter(event, person="berta"), -1, 10)
-    assert [seat.category for seat in received.seats] == ["std", "workshop"]
+    first = await register_with_addons(owner, event, "workshop", person="anna", tickets=2)
+    changes = await owner.decide(owner.envelope(Transfer(first.id, "berta", sealed("cmd_b"), 1), event))
+    (received,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
+    assert [ticket.category for ticket in received.seats] == ["std", "workshop"]
     assert received.id != first.id
     assert [
         registration.id
-        for registration in await ledger.it.registrations(Filter(event, person="anna"), -1, 10)
+        for registration in await ledger.adapter.registrations(Filter(event, person="anna"), -1, 10)
     ] == [first.id]
     needs = Needs(people={(event, "anna"), (event, "berta")})
-    people = (await ledger.it.load(0, needs)).people
+    people = (await ledger.adapter.load(0, needs)).people
     assert people == {(event, "anna"): Person(1, 1), (event, "berta"): Person(1, 1)}
-    ((decision, fact),) = await ledger.it.history(event, "berta", -1, 10)
+    ((decision, fact),) = await ledger.adapter.history(event, "berta", -1, 10)
     assert (decision.subject, decision) == (received.id, changes.decisions[0])
     assert fact == changes.facts[0]
 
 
 async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
 
     async def waiting() -> tuple[int, Mapping[str, int]]:
-        view = await ledger.it.event(event)
+        view = await ledger.adapter.event(event)
         assert view is not None
         return view.waiting, view.waiting_addons
 
     assert await waiting() == (0, {})
-    registrations = [await registered(owner, event, "workshop", "dinner") for _ in range(3)]
-    await registered(owner, event, "workshop")
+    registrations = [await register_with_addons(owner, event, "workshop", "dinner") for _ in range(3)]
+    await register_with_addons(owner, event, "workshop")
     assert await waiting() == (1, {"workshop": 2, "dinner": 1})
-    await owner.decide(owner.ask(Cancel(registrations[1].id), event))
+    await owner.decide(owner.envelope(Cancel(registrations[1].id), event))
     assert await waiting() == (0, {"workshop": 2})
 
 
 async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_addons(
     ledger: Subject[WholeLedger],
 ):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     pools = (PoolSpec("main", 5), PoolSpec("workshop", 1), PoolSpec("dinner", 5))
     event = await owner.create(conference(payment=payment, pools=pools))
     names = ("free", "due", "paid", "refund", "waits", "later")
     chosen = ((), ("workshop",), ("dinner",), ("dinner",), ("workshop", "dinner"), ("dinner",))
     ids = {
-        name: (await registered(owner, event, *addons, person=name)).id
+        name: (await register_with_addons(owner, event, *addons, person=name)).id
         for name, addons in zip(names, chosen, strict=True)
     }
     for name in ("paid", "refund"):
-        await owner.decide(owner.ask(RecordPayment(ids[name], name, 500), event))
-    await owner.decide(owner.ask(Cancel(ids["refund"], 7), event))
+        await owner.decide(owner.envelope(RecordPayment(ids[name], name, 500), event))
+    await owner.decide(owner.envelope(Cancel(ids["refund"], 7), event))
 
     async def search(limit: int = 10, after: str = "", **filters: Any) -> list[str]:
         first = -1
         if after:
-            previous = await ledger.it.registration(ids[after])
+            previous = await ledger.adapter.registration(ids[after])
             assert previous is not None
             first = previous.arrival
-        page = await ledger.it.registrations(Filter(event, **filters), first, limit)
+        page = await ledger.adapter.registrations(Filter(event, **filters), first, limit)
         return [registration.person for registration in page]
 
     owed = frozenset({PaymentState.REFUND_OWED})
@@ -237,7 +245,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
 
 
 async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger]):
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event, other = await owner.create(conference()), await owner.create(conference(slug="other"))
     changes = await owner.decide(
         with_guest(owner, event, "anna", "gina"), with_guest(owner, other, "carl", "gina")
@@ -247,16 +255,16 @@ async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger
     async def search(guest: str, after: int = -1) -> list[str]:
         return [
             registration.id
-            for registration in await ledger.it.registrations(Filter(event, guest=guest), after, 10)
+            for registration in await ledger.adapter.registrations(Filter(event, guest=guest), after, 10)
         ]
 
     assert await search("gina") == [first.id]
     assert await search("gina", first.arrival) == []
     assert await search("anna") == []
-    assert await ledger.it.registrations(Filter(event, person="gina"), -1, 10) == []
+    assert await ledger.adapter.registrations(Filter(event, person="gina"), -1, 10) == []
     statuses = frozenset({RegistrationStatus.WAITLISTED})
-    assert await ledger.it.registrations(Filter(event, statuses, guest="gina"), -1, 10) == []
-    changed = owner.ask(ChangeAnswers(first.id, "anna", sealed("cmd_a"), 1), event)
+    assert await ledger.adapter.registrations(Filter(event, statuses, guest="gina"), -1, 10) == []
+    changed = owner.envelope(ChangeAnswers(first.id, "anna", sealed("cmd_a"), 1), event)
     waiting = with_guest(owner, event, "emil", "gina")
     (second,) = [
         registration
@@ -265,7 +273,9 @@ async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger
     ]
     assert second.status is RegistrationStatus.WAITLISTED
     assert await search("gina") == [first.id, second.id]
-    await owner.decide(owner.ask(Transfer(second.id, "hugo", sealed("cmd_h"), second.seats[1].number), event))
+    await owner.decide(
+        owner.envelope(Transfer(second.id, "hugo", sealed("cmd_h"), second.seats[1].number), event)
+    )
     assert (await search("gina"), await search("hugo")) == ([first.id], [second.id])
 
 
@@ -273,7 +283,7 @@ async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the
     ledger: Subject[WholeLedger],
 ):
     """The page limit counts log records, so a page never splits one record's keys."""
-    owner = await ticketing(ledger.it)
+    owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     accepted = with_guest(owner, event, "anna", "gina")
     refused = [with_guest(owner, event, "anna", guest, tickets=4) for guest in ("hugo", "ines")]
@@ -286,8 +296,8 @@ async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the
         [(offset, key) for key in keys[envelope.id]]
         for offset, envelope in enumerate(refused, owner.state.next_offset - 2)
     ]
-    assert await swept_keys(ledger.it, 0, -1, owner.now_ms + 1, 10) == first + second
-    assert await swept_keys(ledger.it, 0, -1, owner.now_ms + 1, 1) == first
-    assert await swept_keys(ledger.it, 0, first[0][0], owner.now_ms + 1, 10) == second
-    contact_keys = await ledger.it.keys_of(event, "anna", owner.state.next_offset)
+    assert await swept_keys(ledger.adapter, 0, -1, owner.now_ms + 1, 10) == first + second
+    assert await swept_keys(ledger.adapter, 0, -1, owner.now_ms + 1, 1) == first
+    assert await swept_keys(ledger.adapter, 0, first[0][0], owner.now_ms + 1, 10) == second
+    contact_keys = await ledger.adapter.keys_of(event, "anna", owner.state.next_offset)
     assert contact_keys == [keys[accepted.id][0], *keys[refused[0].id], *keys[refused[1].id]]

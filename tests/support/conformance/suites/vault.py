@@ -16,61 +16,69 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.vault import Vault
 
 
-def remains(subject: Subject[Vault], keys: list[bytes]) -> list[bytes]:
+def keys_on_disk(subject: Subject[Vault], keys: list[bytes]) -> list[bytes]:
     """Return the keys whose bytes occur in any file in the vault's directory."""
     content = b"".join(path.read_bytes() for path in sorted(subject.directory.rglob("*")) if path.is_file())
     return [key for key in keys if key in content]
 
 
 async def test_reserved_keys_are_random_and_distinct(vault: Subject[Vault]):
-    reserved = [*await vault.it.reserve(100), *await vault.it.reserve(1), *await vault.it.reserve(50)]
+    reserved = [
+        *await vault.adapter.reserve(100),
+        *await vault.adapter.reserve(1),
+        *await vault.adapter.reserve(50),
+    ]
     assert len({key_id for key_id, _ in reserved}) == len({key for _, key in reserved}) == 151
     assert all(is_id(KEY, key_id) and len(key) == 32 for key_id, key in reserved)
-    assert await vault.it.reserve(0) == []
+    assert await vault.adapter.reserve(0) == []
 
 
 async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: Subject[Vault]):
-    reserved = dict(await vault.it.reserve(10))
+    reserved = dict(await vault.adapter.reserve(10))
     wanted = list(reserved)[3:6]
     unknown_ids = [KEY + "f" * 32, KEY + "0" * 32, KEY, "", "reg_" + "0" * 32, KEY + "x" * 32, KEY + "1" * 31]
-    assert await vault.it.keys([*wanted, *unknown_ids]) == {key_id: reserved[key_id] for key_id in wanted}
-    assert await vault.it.existing([*wanted, *unknown_ids]) == set(wanted)
-    assert await vault.it.keys([]) == {}
-    assert await vault.it.existing([]) == set()
-    await vault.it.destroy(unknown_ids)
-    assert await vault.it.keys(list(reserved)) == reserved
+    assert await vault.adapter.keys([*wanted, *unknown_ids]) == {
+        key_id: reserved[key_id] for key_id in wanted
+    }
+    assert await vault.adapter.existing([*wanted, *unknown_ids]) == set(wanted)
+    assert await vault.adapter.keys([]) == {}
+    assert await vault.adapter.existing([]) == set()
+    await vault.adapter.destroy(unknown_ids)
+    assert await vault.adapter.keys(list(reserved)) == reserved
 
 
 async def test_destroyed_key_is_not_found_and_its_id_is_not_reused(vault: Subject[Vault]):
-    reserved = dict(await vault.it.reserve(10))
+    reserved = dict(await vault.adapter.reserve(10))
     destroyed = list(reserved)[::2]
-    await vault.it.destroy([*destroyed, KEY + "e" * 32])
-    await vault.it.destroy(destroyed)
+    await vault.adapter.destroy([*destroyed, KEY + "e" * 32])
+    await vault.adapter.destroy(destroyed)
     remaining = {key_id: key for key_id, key in reserved.items() if key_id not in destroyed}
-    assert await vault.it.keys(list(reserved)) == remaining
-    assert await vault.it.existing(list(reserved)) == remaining.keys()
-    assert not reserved.keys() & dict(await vault.it.reserve(20)).keys()
+    assert await vault.adapter.keys(list(reserved)) == remaining
+    assert await vault.adapter.existing(list(reserved)) == remaining.keys()
+    assert not reserved.keys() & dict(await vault.adapter.reserve(20)).keys()
 
 
 async def test_concurrent_reservations_get_distinct_keys(vault: Subject[Vault]):
-    blocks = await asyncio.gather(*(vault.it.reserve(700) for _ in range(4)))
+    blocks = await asyncio.gather(*(vault.adapter.reserve(700) for _ in range(4)))
     ids = [key_id for block in blocks for key_id, _ in block]
     assert len(set(ids)) == 2_800
-    await asyncio.gather(vault.it.destroy(ids[:10]), vault.it.destroy(ids[5:20]), vault.it.reserve(5))
-    assert set(await vault.it.keys(ids)) == set(ids[20:])
+    await asyncio.gather(
+        vault.adapter.destroy(ids[:10]), vault.adapter.destroy(ids[5:20]), vault.adapter.reserve(5)
+    )
+    assert set(await vault.adapter.keys(ids)) == set(ids[20:])
 
 
 async def test_closed_vault_raises_unavailable(vault: Subject[Vault]):
-    await vault.it.close()
-    await vault.it.close()
-    for call in (vault.it.reserve(1), vault.it.keys(["key_"]), vault.it.destroy(["key_"])):
+    await vault.adapter.close()
+    await vault.adapter.close()
+    for call in (vault.adapter.reserve(1), vault.adapter.keys(["key_"]), vault.adapter.destroy(["key_"])):
         with pytest.raises(Unavailable):
             await call
 
 
 async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: Subject[Vault]):
-    reserved = dict(await lasting_vault.it.reserve(5))
-    await lasting_vault.it.destroy([next(iter(reserved))])
+    reserved = dict(await lasting_vault.adapter.reserve(5))
+    await lasting_vault.adapter.destroy([next(iter(reserved))])
     vault = await lasting_vault.reopen()
     assert await vault.keys(list(reserved)) == dict(list(reserved.items())[1:])
     assert not reserved.keys() & dict(await vault.reserve(10)).keys()
@@ -79,17 +87,17 @@ async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: Subj
 async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: Subject[Vault]):
     if lasting_vault.entry.engine:
         pytest.skip("the files belong to a server, and are covered by the adapter's own tests")
-    reserved = dict(await lasting_vault.it.reserve(3_000))
-    assert len(remains(lasting_vault, list(reserved.values()))) == 3_000  # the search would find them
+    reserved = dict(await lasting_vault.adapter.reserve(3_000))
+    assert len(keys_on_disk(lasting_vault, list(reserved.values()))) == 3_000  # the search would find them
     key_ids = list(reserved)
     random.Random(7).shuffle(key_ids)
     for start, size in ((0, 1), (1, 500), (501, 1_999)):
         destroyed = key_ids[start : start + size]
-        await lasting_vault.it.destroy(destroyed)
-        assert remains(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
-        await lasting_vault.it.reserve(100)
-        assert remains(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
+        await lasting_vault.adapter.destroy(destroyed)
+        assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
+        await lasting_vault.adapter.reserve(100)
+        assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
     remaining = key_ids[2_500:]
-    assert len(remains(lasting_vault, [reserved[key_id] for key_id in remaining])) == 500
+    assert len(keys_on_disk(lasting_vault, [reserved[key_id] for key_id in remaining])) == 500
     vault = await lasting_vault.reopen()
     assert await vault.keys(key_ids) == {key_id: reserved[key_id] for key_id in remaining}

@@ -16,10 +16,17 @@ import httpx
 import pypdfium2
 
 from tests.support.filling.platform import Question
-from tests.support.released.stored import PREVIOUS_RELEASE, answers_to
+from tests.support.released.stored import PREVIOUS_RELEASE, fetch_responses
 
-SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/branding", "/v1/templates")
-CHANGES_BY_ITSELF = re.compile(
+INCLUDED_PATHS = (
+    "/v1/events",
+    "/v1/registrations",
+    "/v1/members",
+    "/v1/website",
+    "/v1/branding",
+    "/v1/templates",
+)
+VOLATILE_PATHS = re.compile(
     r"/(history|messages|doors|stream|report|answer-list)\b|/refund-files/|^/v1/registrations/[^/]+/export"
 )
 """Paths whose responses change without any request, through background work or timestamps."""
@@ -31,14 +38,14 @@ def connect(**headers: str) -> httpx.AsyncClient:
     return httpx.AsyncClient(base_url="http://127.0.0.1:8080", trust_env=False, timeout=30, headers=headers)
 
 
-async def shown() -> list[list[Any]]:
+async def take_snapshot() -> list[list[Any]]:
     """Return the user, path and response of each recorded request."""
     questions = [
         Question(*request, [])
         for request in PREVIOUS_RELEASE.answers("embedded")
-        if request.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(request.path)
+        if request.path.startswith(INCLUDED_PATHS) and not VOLATILE_PATHS.search(request.path)
     ]
-    responses = await answers_to(connect, PREVIOUS_RELEASE.users("embedded"), questions)
+    responses = await fetch_responses(connect, PREVIOUS_RELEASE.users("embedded"), questions)
     for response in responses.values():
         if isinstance(response, dict):
             response.pop("as_of", None)  # the position in the log, which grows without any request
@@ -53,12 +60,12 @@ async def shown() -> list[list[Any]]:
     return snapshot
 
 
-async def settled() -> list[list[Any]]:
+async def stable_snapshot() -> list[list[Any]]:
     """Take snapshots until two in a row are equal, and return the last."""
     before: list[list[Any]] = []
-    while (current := await shown()) != before:
+    while (current := await take_snapshot()) != before:
         before = current
     return current
 
 
-Path(sys.argv[1]).write_text(json.dumps(asyncio.run(settled())), encoding="utf-8")
+Path(sys.argv[1]).write_text(json.dumps(asyncio.run(stable_snapshot())), encoding="utf-8")

@@ -10,13 +10,13 @@ from pathlib import Path
 from tests.support.engines import unavailable
 
 HERE = Path(__file__).parent
-NEEDED = ("debootstrap", "systemd-nspawn", "unshare")
+REQUIRED_TOOLS = ("debootstrap", "systemd-nspawn", "unshare")
 PACKAGES = "ca-certificates,curl,dbus,openssl,python3-aiosmtpd,systemd-sysv"
-PASSED_ON = (
+HOST_FILES = (
     "etc/ssl/certs/ca-certificates.crt",
     "etc/pip.conf",
 )  # use the host's package sources
-TYPED = """
+COMMANDS_UNIT = """
 [Service]
 Type=oneshot
 Environment=HOME=/root PIP_NO_INDEX=1 PIP_NO_DEPS=1 PIP_ROOT_USER_ACTION=ignore
@@ -31,14 +31,14 @@ WantedBy=multi-user.target
 @contextmanager
 def debian(system: Path) -> Iterator[Path]:
     """Install Debian into the given directory, and delete it after the block."""
-    missing = [tool for tool in NEEDED if shutil.which(tool) is None]
+    missing = [tool for tool in REQUIRED_TOOLS if shutil.which(tool) is None]
     if missing or os.geteuid() != 0:
         unavailable(f"a Debian with systemd: that needs root, and {' and '.join(missing) or 'has all tools'}")
     system.mkdir()
     system.chmod(0o755)  # it is the root directory of all users
     try:
         run("debootstrap", f"--include={PACKAGES}", "bookworm", str(system))
-        for file in PASSED_ON:
+        for file in HOST_FILES:
             if Path("/", file).exists():
                 shutil.copyfile(Path("/", file), system / file)
         yield system
@@ -55,7 +55,7 @@ def install(system: Path, commands: str) -> None:
         "LANG=C.UTF-8",
         "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
     ]
-    environment.append(f"PIP_CERT=/{PASSED_ON[0]}")
+    environment.append(f"PIP_CERT=/{HOST_FILES[0]}")
     unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={system}/proc"]
     run(*unshare, "chroot", str(system), "env", "-i", *environment, "bash", "-eux", "/root/install.sh")
 
@@ -64,7 +64,7 @@ def start(system: Path, commands: str) -> str:
     """Boot the system without a network, run the commands, and return their output."""
     (system / "root" / "commands.sh").write_text(commands)
     units = system / "etc" / "systemd" / "system"
-    (units / "typed.service").write_text(TYPED)
+    (units / "typed.service").write_text(COMMANDS_UNIT)
     (units / "multi-user.target.wants" / "typed.service").symlink_to("../typed.service")
     isolation = ["--private-network", "--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe"]
     command = ["systemd-nspawn", "--quiet", f"--directory={system}", *isolation, "--boot"]

@@ -15,8 +15,8 @@ from string import Template
 from tests.support.browser import Browser, browser
 from tests.support.filling.pictures.data import ORGANIZER, SALE_START, fill
 from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE, SCENES, Follow, Scene, Step
-from tests.support.filling.platform import Platform
-from tests.support.filling.served import EVERYTHING, URL, config_of, moved_clock, new_key, served, spooled
+from tests.support.filling.platform import RemotePlatform
+from tests.support.filling.served import FULL_SCOPES, URL, config_of, moved_clock, new_key, served, spooled
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.planning import CALIBRATION
 from tests.support.serving import served_app
@@ -73,7 +73,7 @@ async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
 async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
     """The scene's picture, in the best quality that is small enough."""
     is_phone = scene.width == PHONE
-    await tab.look(
+    await tab.emulate(
         width=scene.width, height=scene.height_max if is_phone else 1200, dark=False, language="en"
     )
     await tab.open(url + Template(scene.path).substitute(names))
@@ -96,11 +96,11 @@ async def main(directory: Path, chosen: list[str]) -> None:
     async with moved_clock() as clock, serving(MailServer()) as mail_server:
         clock.set(int(SALE_START.timestamp() * 1000))
         config = config_of(directory, MAIL_SETTINGS.format(port=mail_server.port))
-        keys = {ORGANIZER: await new_key(config, ORGANIZER, EVERYTHING)}
+        keys = {ORGANIZER: await new_key(config, ORGANIZER, FULL_SCOPES)}
         async with served(config) as connect:
             async with documents(config) as store:
                 await save_calibration(store, replace(CALIBRATION, measured_ms=clock.now_ms()))
-            names = await fill(Platform(connect, URL, "", clock.later, partial(spooled, config), keys))
+            names = await fill(RemotePlatform(connect, URL, "", clock.later, partial(spooled, config), keys))
             async with served_app(connect.options["transport"].app) as url:
                 with browser(directory, "--hide-scrollbars", "--lang=en-GB") as tab:
                     await tab.open(url + names["sign_in"])

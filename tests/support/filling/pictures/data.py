@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
-from tests.support.filling.platform import Platform
+from tests.support.filling.platform import RemotePlatform
 
 ORGANIZER = "acme"
 SALE_START = datetime(2031, 5, 2, 8, tzinfo=UTC)
@@ -28,7 +28,7 @@ BANK_STATEMENT = b"""Date,Name,Reference,Amount
 """
 
 
-async def fill(platform: Platform) -> dict[str, str]:
+async def fill(platform: RemotePlatform) -> dict[str, str]:
     """Create the data, starting at `SALE_START`. Return the values for the scenes' placeholders."""
     owner = await _organization(platform)
     names = await _concert(platform)
@@ -45,7 +45,7 @@ async def fill(platform: Platform) -> dict[str, str]:
     return names | {"draft": f"/console/events/{draft}", "sign_in": urlsplit(link["url"]).path}
 
 
-async def _organization(platform: Platform) -> str:
+async def _organization(platform: RemotePlatform) -> str:
     """The seller and the team. Returns the owner's id."""
     api = partial(platform.api, ORGANIZER)
     legal = {name: f"https://example.org/{name}" for name in ("imprint", "privacy", "terms")}
@@ -59,7 +59,7 @@ async def _organization(platform: Platform) -> str:
     return str(members[0]["member"]["id"])
 
 
-async def _concert(platform: Platform) -> dict[str, str]:
+async def _concert(platform: RemotePlatform) -> dict[str, str]:
     """An event with three weeks of sales, refunds to send and unclear payments."""
     api = partial(platform.api, ORGANIZER)
     tickets = (
@@ -103,7 +103,7 @@ async def _concert(platform: Platform) -> dict[str, str]:
     }
 
 
-async def _order(platform: Platform, event: str, number: int) -> dict[str, Any]:
+async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str, Any]:
     """An order for one to four people. Some of the recent ones are unpaid."""
     name = f"{NAMES[number % len(NAMES)]} {FAMILIES[number % len(FAMILIES)]}"
     group = ("regular", "regular", "reduced", "child")[: 1 + number % 4]
@@ -121,7 +121,7 @@ async def _order(platform: Platform, event: str, number: int) -> dict[str, Any]:
     return order | {"name": name}
 
 
-async def _forum(platform: Platform) -> str:
+async def _forum(platform: RemotePlatform) -> str:
     """An event with applications and invitations."""
     question = {"key": "work", "label": "What are you working on?", "kind": "text"}
     forum = _evening("Festival Makers’ Forum", "2031-07-03", _ticket("seat", "Ticket", 0))
@@ -135,7 +135,7 @@ async def _forum(platform: Platform) -> str:
     return f"/console/events/{event}"
 
 
-async def _repeating_events(platform: Platform) -> dict[str, str]:
+async def _repeating_events(platform: RemotePlatform) -> dict[str, str]:
     """A course with five days, and a series with a pass."""
     days = {"starts_at": "2031-06-05T18:00", "ends_at": "2031-06-05T20:00", "rule": "FREQ=WEEKLY;COUNT=5"}
     pottery = _evening("Pottery for beginners", "2031-06-05", _ticket("seat", "Course", 120))

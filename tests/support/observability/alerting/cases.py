@@ -23,7 +23,7 @@ def metrics_of(expr: str) -> set[str]:
     return set(re.findall(r"\b(?:veltrix_[a-z0-9_]+|process_[a-z0-9_]+|up)\b(?!:)", expr))
 
 
-class Fires(NamedTuple):
+class ExpectedAlert(NamedTuple):
     labels: Mapping[str, str]
     description: str
 
@@ -36,7 +36,7 @@ class Case:
     alert: str
     series: Mapping[str, str]
     at: str
-    fires: Sequence[Fires] = ()
+    fires: Sequence[ExpectedAlert] = ()
     without: Sequence[str] = ()
     step_s: int = STEP_S
     healthy: bool = True
@@ -65,7 +65,7 @@ class Case:
             ],
         }
 
-    def _expected(self, fires: Fires) -> dict[str, Any]:
+    def _expected(self, fires: ExpectedAlert) -> dict[str, Any]:
         summaries = {
             (rule.summary, rule.severity.value)
             for rule in alerts()
@@ -92,7 +92,7 @@ def rising(per_s: float, steps: int = STEPS, step_s: int = STEP_S) -> str:
     return f"0+{per_s * step_s:g}x{steps}"
 
 
-def from_then_on(before: float, after: float, at_step: int = 240, steps: int = STEPS) -> str:
+def step_change(before: float, after: float, at_step: int = 240, steps: int = STEPS) -> str:
     """Return a series that changes from `before` to `after` at `at_step`."""
     return f"{before:g}x{at_step - 1} {after:g}x{steps - at_step}"
 
@@ -101,7 +101,7 @@ SERVICES = ("registration", "processing", "ticker", "notification")
 PROCESSES = [(service, f"{service}-{number}") for service in SERVICES for number in (1, 2)]
 
 
-def of(service: str, number: int = 1) -> str:
+def process_labels(service: str, number: int = 1) -> str:
     return f'job="veltrix", service="{service}", instance="{service}-{number}"'
 
 
@@ -145,7 +145,7 @@ def _healthy() -> dict[str, str]:
 
 
 def _healthy_money() -> dict[str, str]:
-    labels = of("registration")
+    labels = process_labels("registration")
     return {
         f'veltrix_oldest_due_seconds{{{labels}, kind="payment"}}': flat(1),
         f'veltrix_provider_requests_total{{{labels}, provider="stripe", outcome="ok"}}': rising(1),
@@ -162,7 +162,7 @@ def _healthy_money() -> dict[str, str]:
 
 
 def _healthy_services() -> dict[str, str]:
-    registration, processing, ticker, notification = (of(service) for service in SERVICES)
+    registration, processing, ticker, notification = (process_labels(service) for service in SERVICES)
     return {
         f'veltrix_http_requests_total{{{registration}, route="/r", method="POST", status="2xx"}}': rising(10),
         f'veltrix_http_requests_total{{{registration}, route="/r", method="POST", status="5xx"}}': flat(0),

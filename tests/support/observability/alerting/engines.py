@@ -7,71 +7,71 @@ from tests.support.observability.alerting.cases import (
     PROCESSES,
     WARNING,
     Case,
-    Fires,
+    ExpectedAlert,
     flat,
-    from_then_on,
-    of,
+    process_labels,
     rising,
+    step_change,
 )
 from tests.support.observability.alerting.serving import process
 
-PROCESSING = of("processing")
+PROCESSING = process_labels("processing")
 DAY_S = 86_400
 
 
-def engine(name: str, gone: set[str] | None = None) -> dict[str, str]:
+def engine_outage(name: str, gone: set[str] | None = None) -> dict[str, str]:
     """Return series in which the processes in `gone` (default: all) lose an engine after an hour."""
     return {
         f'veltrix_engine_up{{job="veltrix", service="{service}", instance="{instance}", engine="{name}"}}': (
-            from_then_on(1, 0) if gone is None or instance in gone else flat(1)
+            step_change(1, 0) if gone is None or instance in gone else flat(1)
         )
         for service, instance in PROCESSES
     }
 
 
-def lost(alert: str, name: str, display_name: str) -> list[Case]:
+def outage_cases(alert: str, name: str, display_name: str) -> list[Case]:
     """Return two cases: all processes lose the engine, and only one does."""
     return [
         Case(
             "no process reaches the engine",
             alert,
-            engine(name),
+            engine_outage(name),
             "61m",
-            [Fires(CRITICAL, f"No process gets an answer from {display_name}.")],
+            [ExpectedAlert(CRITICAL, f"No process gets an answer from {display_name}.")],
         ),
-        Case("one process does not reach it", alert, engine(name, {"processing-1"}), "70m"),
+        Case("one process does not reach it", alert, engine_outage(name, {"processing-1"}), "70m"),
     ]
 
 
-def brokers(*gone: str) -> dict[str, str]:
+def broker_outage(*gone: str) -> dict[str, str]:
     """Return series in which all processes lose these brokers after an hour."""
     return {
         f'veltrix_kafka_broker_up{{job="veltrix", service="{service}", instance="{instance}", '
-        f'client="log", broker="{broker}"}}': from_then_on(1, 0)
+        f'client="log", broker="{broker}"}}': step_change(1, 0)
         for broker in gone
         for service, instance in PROCESSES
     }
 
 
 CASES = [
-    *lost("VeltrixKafkaLost", "log", "Kafka"),
+    *outage_cases("VeltrixKafkaLost", "log", "Kafka"),
     Case(
         "two of three brokers are gone, and the last one answers",
         "VeltrixKafkaLost",
-        brokers("kafka-2", "kafka-3"),
+        broker_outage("kafka-2", "kafka-3"),
         "61m",
-        [Fires(CRITICAL, "2 brokers are gone.")],
+        [ExpectedAlert(CRITICAL, "2 brokers are gone.")],
     ),
-    Case("one of three brokers is gone", "VeltrixKafkaLost", brokers("kafka-2"), "70m"),
-    *lost("VeltrixPostgresLost", "ledger", "PostgreSQL"),
-    *lost("VeltrixEtcdLost", "etcd", "etcd"),
+    Case("one of three brokers is gone", "VeltrixKafkaLost", broker_outage("kafka-2"), "70m"),
+    *outage_cases("VeltrixPostgresLost", "ledger", "PostgreSQL"),
+    *outage_cases("VeltrixEtcdLost", "etcd", "etcd"),
     Case(
         "one process does not reach what others do",
         "VeltrixEngineUnreachable",
-        engine("ledger", {"processing-1"}),
+        engine_outage("ledger", {"processing-1"}),
         "62m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("processing") | {"engine": "ledger"},
                 "processing-1 (processing) gets no answer from ledger.",
             )
@@ -80,20 +80,20 @@ CASES = [
     Case(
         "a total outage is left to another alert",
         "VeltrixEngineUnreachable",
-        engine("ledger"),
+        engine_outage("ledger"),
         "70m",
     ),
     Case(
         "nobody is connected to one of three",
         "VeltrixBrokerDown",
-        brokers("kafka-2"),
+        broker_outage("kafka-2"),
         "62m",
-        [Fires(WARNING | {"broker": "kafka-2"}, "Nobody is connected to the broker kafka-2.")],
+        [ExpectedAlert(WARNING | {"broker": "kafka-2"}, "Nobody is connected to the broker kafka-2.")],
     ),
     Case(
         "one process is not connected",
         "VeltrixBrokerDown",
-        {f'veltrix_kafka_broker_up{{{PROCESSING}, client="log", broker="kafka-2"}}': from_then_on(1, 0)},
+        {f'veltrix_kafka_broker_up{{{PROCESSING}, client="log", broker="kafka-2"}}': step_change(1, 0)},
         "70m",
     ),
     Case(
@@ -102,7 +102,7 @@ CASES = [
         {f'veltrix_postgres_failovers_total{{{PROCESSING}, database="ledger"}}': "1x240 2x20 3x20 4x200"},
         "80m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | {"database": "ledger"},
                 "The primary of the ledger changed 3 times within the hour.",
             )
@@ -120,7 +120,7 @@ CASES = [
         {f'veltrix_postgres_pool_waiting{{{PROCESSING}, database="ledger"}}': flat(7)},
         "5m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("processing") | {"database": "ledger"},
                 "7 calls of processing-1 wait for the ledger.",
             )
@@ -138,7 +138,7 @@ CASES = [
         {f'veltrix_postgres_connects_failed_total{{{PROCESSING}, why="refused"}}': rising(1)},
         "10m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | {"instance": "processing-1", "why": "refused"},
                 "processing-1 fails 1.0 times a second: refused.",
             )
@@ -150,7 +150,7 @@ CASES = [
         {f'veltrix_storage_free_bytes{{{PROCESSING}, directory="data"}}': flat(2**29)},
         "5m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | process("processing") | {"directory": "data"},
                 "512MiB are left for data of processing-1.",
             )
@@ -162,7 +162,7 @@ CASES = [
         {f'veltrix_storage_free_bytes{{{PROCESSING}, directory="data"}}': f"{20 * 2**30}-{2**30 // 240}x480"},
         "100m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("processing") | {"directory": "data"},
                 "What holds data of processing-1 fills up.",
             )
@@ -188,7 +188,7 @@ CASES = [
         },
         "10m",
         [
-            Fires(
+            ExpectedAlert(
                 severity | process("processing") | {"setting": "http.tls"},
                 "The certificate in http.tls of processing-1 ends in 2d 0h 0m 0s.",
             )
@@ -205,7 +205,7 @@ CASES = [
         },
         "10m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("processing") | {"setting": "http.tls"},
                 "The certificate in http.tls of processing-1 ends in 14d 0h 0m 0s.",
             )

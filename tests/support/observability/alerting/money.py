@@ -6,14 +6,14 @@ from tests.support.observability.alerting.cases import (
     CRITICAL,
     WARNING,
     Case,
-    Fires,
+    ExpectedAlert,
     flat,
-    from_then_on,
-    of,
+    process_labels,
     rising,
+    step_change,
 )
 
-FIRST, SECOND = of("registration"), of("registration", 2)
+FIRST, SECOND = process_labels("registration"), process_labels("registration", 2)
 REQUESTS_OK = f'veltrix_provider_requests_total{{{FIRST}, provider="stripe", outcome="ok"}}'
 REQUESTS_FAILED = f'veltrix_provider_requests_total{{{FIRST}, provider="stripe", outcome="failed"}}'
 REFUNDS_FAILED = f"veltrix_refunds_failed_total{{{FIRST}}}"
@@ -37,12 +37,12 @@ CASES = [
         "VeltrixProviderFails",
         {REQUESTS_OK: "0+15x240 3600x100", REQUESTS_FAILED: "0x240 3+3x100"},
         "64m",
-        [Fires(CRITICAL | {"provider": "stripe"}, "100% of the requests to stripe fail.")],
+        [ExpectedAlert(CRITICAL | {"provider": "stripe"}, "100% of the requests to stripe fail.")],
     ),
     Case(
         "every request failed for a moment",
         "VeltrixProviderFails",
-        {REQUESTS_OK: flat(5), REQUESTS_FAILED: from_then_on(0, 50)},
+        {REQUESTS_OK: flat(5), REQUESTS_FAILED: step_change(0, 50)},
         "62m45s",
     ),
     Case("one request in a hundred fails", "VeltrixProviderFails", {REQUESTS_FAILED: rising(0.01)}, "60m"),
@@ -51,7 +51,7 @@ CASES = [
         "VeltrixWorkStalled",
         {oldest_due("payment", process): "0x240 15+15x100" for process in (FIRST, SECOND)},
         "63m",
-        [Fires(WARNING | {"kind": "payment"}, "The oldest due payment has waited for 3m 0s.")],
+        [ExpectedAlert(WARNING | {"kind": "payment"}, "The oldest due payment has waited for 3m 0s.")],
     ),
     Case(
         "a backlog is not counted once for each process",
@@ -62,22 +62,22 @@ CASES = [
     Case(
         "ten refunds fail, and are retried at once",
         "VeltrixRefundsFail",
-        {REFUNDS_FAILED: from_then_on(0, 10)},
+        {REFUNDS_FAILED: step_change(0, 10)},
         "61m",
-        [Fires(WARNING, "10 refunds failed within the hour.")],
+        [ExpectedAlert(WARNING, "10 refunds failed within the hour.")],
     ),
     Case(
         "ten refunds failed just before a restart",
         "VeltrixRefundsFail",
-        {unresolved("hour"): from_then_on(0, 10)},
+        {unresolved("hour"): step_change(0, 10)},
         "61m",
-        [Fires(WARNING, "10 refunds failed within the hour.")],
+        [ExpectedAlert(WARNING, "10 refunds failed within the hour.")],
     ),
     Case(
         "two cards were closed",
         "VeltrixRefundsFail",
-        {REFUNDS_FAILED: from_then_on(0, 2)}
-        | {unresolved("hour", process): from_then_on(0, 2) for process in (FIRST, SECOND)},
+        {REFUNDS_FAILED: step_change(0, 2)}
+        | {unresolved("hour", process): step_change(0, 2) for process in (FIRST, SECOND)},
         "61m",
     ),
     Case(
@@ -85,30 +85,30 @@ CASES = [
         "VeltrixRefundsUnresolved",
         {unresolved("older"): flat(2)},
         "10m",
-        [Fires(WARNING, "2 refunds failed more than three days ago, and are unresolved.")],
+        [ExpectedAlert(WARNING, "2 refunds failed more than three days ago, and are unresolved.")],
     ),
     Case("refunds failed yesterday", "VeltrixRefundsUnresolved", {unresolved("days"): flat(2)}, "10m"),
     Case(
         "the signing secret was changed",
         "VeltrixProviderWebhooksRefused",
-        {webhooks("refused"): from_then_on(0, 10)},
+        {webhooks("refused"): step_change(0, 10)},
         "61m",
-        [Fires(WARNING, "10 webhooks about payments were refused within 30 minutes.")],
+        [ExpectedAlert(WARNING, "10 webhooks about payments were refused within 30 minutes.")],
     ),
     Case("strangers post junk", "VeltrixProviderWebhooksRefused", {webhooks("junk"): rising(10)}, "60m"),
     Case(
         "one registration does not add up",
         "VeltrixJournalUnbalanced",
-        {f'veltrix_journal_checks_total{{{FIRST}, outcome="unbalanced"}}': from_then_on(0, 1)},
+        {f'veltrix_journal_checks_total{{{FIRST}, outcome="unbalanced"}}': step_change(0, 1)},
         "61m",
-        [Fires(CRITICAL, "1 checks of a registration failed within the hour.")],
+        [ExpectedAlert(CRITICAL, "1 checks of a registration failed within the hour.")],
     ),
     Case(
         "no rows are stored for five minutes",
         "VeltrixJournalLag",
         {f"veltrix_journal_lag_seconds{{{FIRST}}}": "0x240 15+15x100"},
         "65m",
-        [Fires(WARNING, "The stored journal has been behind for 5m 0s.")],
+        [ExpectedAlert(WARNING, "The stored journal has been behind for 5m 0s.")],
     ),
     Case(
         "the journal gives way to a rush",

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tests.support.observability.alerting.cases import Case, Fires, of
+from tests.support.observability.alerting.cases import Case, ExpectedAlert, process_labels
 
-_REQUESTS = f'veltrix_http_requests_total{{{of("registration")}, route="/r", method="POST", status="%s"}}'
+_REQUESTS = (
+    f'veltrix_http_requests_total{{{process_labels("registration")}, route="/r", method="POST", status="%s"}}'
+)
 GOOD, BAD = _REQUESTS % "2xx", _REQUESTS % "5xx"
-_PAGES = f'veltrix_pages_total{{{of("registration")}, outcome="%s"}}'
-_DECIDED = f"veltrix_decision_seconds_%s{{{of('processing')}%s}}"
-_TOLD = f"veltrix_notice_delivery_seconds_%s{{{of('notification')}%s}}"
+_PAGES = f'veltrix_pages_total{{{process_labels("registration")}, outcome="%s"}}'
+_DECIDED = f"veltrix_decision_seconds_%s{{{process_labels('processing')}%s}}"
+_DELIVERED = f"veltrix_notice_delivery_seconds_%s{{{process_labels('notification')}%s}}"
 
 
-def burns(objective: str, failed: str, windows: dict[str, tuple[str, str, str]]) -> list[Fires]:
+def burn_alerts(objective: str, failed: str, windows: dict[str, tuple[str, str, str]]) -> list[ExpectedAlert]:
     """Build expected alerts. `windows` maps each long window to (short window, severity, burn rate)."""
     return [
-        Fires(
+        ExpectedAlert(
             {"objective": objective, "severity": severity, "window": long},
             f"Over the last {long} and the last {short}, {failed} so often that the budget of 30 days goes "
             f"{rate} times too fast.",
@@ -29,7 +31,9 @@ _TENFOLD = {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}
 _5XX = "requests were answered with 5xx"
 
 
-def case(claim: str, alert: str, series: dict[str, str], at: str, fires: Sequence[Fires] = ()) -> Case:
+def case(
+    claim: str, alert: str, series: dict[str, str], at: str, fires: Sequence[ExpectedAlert] = ()
+) -> Case:
     """Build a case with one-minute steps, because these alerts need hours of data."""
     return Case(claim, alert, series, at, fires, healthy=False, step_s=60)
 
@@ -40,7 +44,7 @@ CASES = [
         "VeltrixPagesBudgetBurns",
         {_PAGES % "served": "0+999x100", _PAGES % "failed": "0+1x100"},
         "40m",
-        burns("pages", "visitors got error pages", _TENFOLD),
+        burn_alerts("pages", "visitors got error pages", _TENFOLD),
     ),
     case(
         "a waiting page is no error page",
@@ -53,7 +57,7 @@ CASES = [
         "VeltrixWaitingBudgetBurns",
         {_PAGES % "served": "0+990x100", _PAGES % "waiting": "0+10x100"},
         "40m",
-        burns("waiting", "visitors got waiting pages", _TENFOLD),
+        burn_alerts("waiting", "visitors got waiting pages", _TENFOLD),
     ),
     case(
         "one page in two thousand may wait",
@@ -66,21 +70,21 @@ CASES = [
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x300", BAD: "0x239 0+8x60"},
         "4h13m",
-        burns("accepted", _5XX, {"1h": ("5m", "critical", "24.0")}),
+        burn_alerts("accepted", _5XX, {"1h": ("5m", "critical", "24.0")}),
     ),
     case(
         "what fails for an hour at a moderate rate is critical in the 6 h window",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x100", BAD: "0+0.6x100"},
         "40m",
-        burns("accepted", _5XX, {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}),
+        burn_alerts("accepted", _5XX, {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}),
     ),
     case(
         "a slow burn is only a warning",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x200", BAD: "0+0.12x200"},
         "3h",
-        burns("accepted", _5XX, {"3d": ("6h", "warning", "2.0")}),
+        burn_alerts("accepted", _5XX, {"3d": ("6h", "warning", "2.0")}),
     ),
     case(
         "one failure in a quiet night fires no alert",
@@ -93,7 +97,7 @@ CASES = [
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x320", BAD: "0x239 0+30x10 300x80"},
         "4h55m",
-        burns("accepted", _5XX, {"1d": ("2h", "warning", "17.0")}),
+        burn_alerts("accepted", _5XX, {"1d": ("2h", "warning", "17.0")}),
     ),
     case(
         "one of a hundred is too late",
@@ -103,7 +107,7 @@ CASES = [
             _DECIDED % ("bucket", ', le="1.0"'): "0+590x200",
         },
         "1h",
-        burns(
+        burn_alerts(
             "decided",
             "commands took longer than 1 s",
             {
@@ -126,11 +130,11 @@ CASES = [
         "every twentieth notice is late",
         "VeltrixNoticesBudgetBurns",
         {
-            _TOLD % ("count", ""): "0+60x200",
-            _TOLD % ("bucket", ', le="60.0"'): "0+57x200",
+            _DELIVERED % ("count", ""): "0+60x200",
+            _DELIVERED % ("bucket", ', le="60.0"'): "0+57x200",
         },
         "40m",
-        burns(
+        burn_alerts(
             "notices",
             "notices took longer than 60 s",
             {
@@ -144,8 +148,8 @@ CASES = [
         "no notice at all is no failure",
         "VeltrixNoticesBudgetBurns",
         {
-            _TOLD % ("count", ""): "7x200",
-            _TOLD % ("bucket", ', le="60.0"'): "7x200",
+            _DELIVERED % ("count", ""): "7x200",
+            _DELIVERED % ("bucket", ', le="60.0"'): "7x200",
         },
         "1h",
     ),

@@ -6,15 +6,15 @@ from tests.support.observability.alerting.cases import (
     CRITICAL,
     WARNING,
     Case,
-    Fires,
+    ExpectedAlert,
     flat,
-    from_then_on,
-    of,
+    process_labels,
     rising,
+    step_change,
 )
 
 REGISTRATION, PROCESSING, TICKER, NOTIFICATION = (
-    of(service) for service in ("registration", "processing", "ticker", "notification")
+    process_labels(service) for service in ("registration", "processing", "ticker", "notification")
 )
 ZERO = {"partition": "0"}
 
@@ -36,7 +36,7 @@ INTAKE = [
         {f'veltrix_http_turned_away_total{{{REGISTRATION}, reason="overloaded"}}': "0x240 0+30x100"},
         "64m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | {"reason": "overloaded"},
                 "1.50 requests a second are refused: overloaded.",
             )
@@ -54,7 +54,7 @@ INTAKE = [
         {f'veltrix_http_turned_away_total{{{REGISTRATION}, reason="too_many_requests"}}': rising(100)},
         "20m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | {"instance": "registration-1"},
                 "registration-1 refuses 100.0 requests a second.",
             )
@@ -75,24 +75,24 @@ INTAKE = [
         "VeltrixAppendsFail",
         {f'veltrix_log_appends_failed_total{{{REGISTRATION}, why="unavailable"}}': "0x239 0+15x100"},
         "62m",
-        [Fires(CRITICAL | {"why": "unavailable"}, "1.00 commands a second fail: unavailable.")],
+        [ExpectedAlert(CRITICAL | {"why": "unavailable"}, "1.00 commands a second fail: unavailable.")],
     ),
     Case(
         "every process is without a log",
         "VeltrixNothingAccepted",
         {
             f'veltrix_ready{{{REGISTRATION}, check="commands_accepted"}}': "1x40 0x100",
-            f'veltrix_ready{{{of("registration", 2)}, check="commands_accepted"}}': "1x40 0x100",
+            f'veltrix_ready{{{process_labels("registration", 2)}, check="commands_accepted"}}': "1x40 0x100",
         },
         "12m",
-        [Fires(CRITICAL, "/readyz of registration names the cause and what to do.")],
+        [ExpectedAlert(CRITICAL, "/readyz of registration names the cause and what to do.")],
     ),
     Case(
         "one of two processes is without a log",
         "VeltrixNothingAccepted",
         {
             f'veltrix_ready{{{REGISTRATION}, check="commands_accepted"}}': "1x40 0x100",
-            f'veltrix_ready{{{of("registration", 2)}, check="commands_accepted"}}': "1x140",
+            f'veltrix_ready{{{process_labels("registration", 2)}, check="commands_accepted"}}': "1x140",
         },
         "12m",
     ),
@@ -106,7 +106,7 @@ INTAKE = [
         },
         "20m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | {"instance": "registration-1"},
                 "At registration-1, one append in a hundred takes 525ms.",
             )
@@ -118,7 +118,7 @@ INTAKE = [
         {f"veltrix_http_connections_limited{{{REGISTRATION}}}": "0x40 1x100"},
         "20m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("registration"),
                 "registration-1 refused or closed connections in the last five minutes.",
             )
@@ -130,7 +130,7 @@ INTAKE = [
         {f'veltrix_bound_used{{{REGISTRATION}, bound="something"}}': flat(90)},
         "5m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("registration") | {"bound": "something"},
                 "something of registration-1 is 90% used.",
             )
@@ -150,7 +150,7 @@ INTAKE = [
         "VeltrixKeysRunOut",
         {f"veltrix_keys_reserved{{{REGISTRATION}}}": "25000-250x90 2500x300"},
         "30m",
-        [Fires(CRITICAL | process("registration"), "registration-1 has 2500 keys left.")],
+        [ExpectedAlert(CRITICAL | process("registration"), "registration-1 has 2500 keys left.")],
     ),
     Case(
         "a process without a reserve of its own has none to run out of",
@@ -166,7 +166,7 @@ DECIDING = [
         "VeltrixDecidingStopped",
         {f'veltrix_decisions_total{{{PROCESSING}, outcome="accepted"}}': "0+150x239 35850x240"},
         "62m",
-        [Fires(CRITICAL, "10.0 commands a second are accepted and wait.")],
+        [ExpectedAlert(CRITICAL, "10.0 commands a second are accepted and wait.")],
     ),
     Case(
         "the processing service is down",
@@ -176,7 +176,7 @@ DECIDING = [
             for outcome in ("accepted", "quarantined")
         },
         "67m",
-        [Fires(CRITICAL, "10.0 commands a second are accepted and wait.")],
+        [ExpectedAlert(CRITICAL, "10.0 commands a second are accepted and wait.")],
     ),
     Case(
         "the platform is idle",
@@ -192,14 +192,14 @@ DECIDING = [
         "VeltrixLag",
         {f'veltrix_undecided_commands{{{PROCESSING}, partition="0"}}': flat(6_000)},
         "5m",
-        [Fires(WARNING | ZERO, "Partition 0 is 6000 commands behind.")],
+        [ExpectedAlert(WARNING | ZERO, "Partition 0 is 6000 commands behind.")],
     ),
     Case(
         "seven thousand wait, as registration estimates while nobody owns the partition",
         "VeltrixLag",
         {f'veltrix_undecided_estimate{{{REGISTRATION}, partition="0"}}': flat(7_000)},
         "5m",
-        [Fires(WARNING | ZERO, "Partition 0 is 7000 commands behind.")],
+        [ExpectedAlert(WARNING | ZERO, "Partition 0 is 7000 commands behind.")],
         without=[f'veltrix_undecided_commands{{{PROCESSING}, partition="0"}}'],
     ),
     Case(
@@ -214,7 +214,7 @@ DECIDING = [
         {f'veltrix_oldest_undecided_seconds{{{PROCESSING}, partition="0"}}': flat(20)},
         "5m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | ZERO,
                 "The oldest undecided command of partition 0 has waited for 20s.",
             )
@@ -226,7 +226,7 @@ DECIDING = [
         {f'veltrix_oldest_undecided_estimate_seconds{{{REGISTRATION}, partition="0"}}': "0x200 0+15x200"},
         "52m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | ZERO,
                 "The oldest undecided command of partition 0 has waited for 1m 45s.",
             )
@@ -239,7 +239,7 @@ DECIDING = [
         {f"veltrix_partitions_failed{{{PROCESSING}}}": flat(2)},
         "5m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | process("processing"),
                 "processing-1 owns 2 partitions that it must not decide.",
             )
@@ -251,7 +251,7 @@ DECIDING = [
         {f"veltrix_fenced_total{{{PROCESSING}}}": "0x200 0+0.4x40 16x200"},
         "60m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING,
                 "Within 10 minutes, 16 writes were refused because a newer term exists: more than three for "
                 "each partition.",
@@ -269,7 +269,7 @@ DECIDING = [
         "VeltrixOwnersChange",
         {f"veltrix_partition_take_overs_total{{{PROCESSING}}}": "4x200 4+0.2x100 24x200"},
         "75m",
-        [Fires(WARNING, "Within 30 minutes, partitions were taken over 20 times.")],
+        [ExpectedAlert(WARNING, "Within 30 minutes, partitions were taken over 20 times.")],
     ),
     Case(
         "a rolling upgrade",
@@ -280,10 +280,10 @@ DECIDING = [
     Case(
         "etcd does not renew",
         "VeltrixLeaseUnsure",
-        {f"veltrix_lease_margin_seconds{{{PROCESSING}}}": from_then_on(1.5, -3)},
+        {f"veltrix_lease_margin_seconds{{{PROCESSING}}}": step_change(1.5, -3)},
         "61m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING | process("processing"),
                 "The lease of processing-1 (processing) may have ended: -3s.",
             )
@@ -294,21 +294,21 @@ DECIDING = [
         "VeltrixFactsUnpublished",
         {f'veltrix_facts_unpublished{{{PROCESSING}, partition="0"}}': flat(4_000)},
         "5m",
-        [Fires(WARNING | ZERO, "4000 facts of partition 0 wait.")],
+        [ExpectedAlert(WARNING | ZERO, "4000 facts of partition 0 wait.")],
     ),
     Case(
         "the ticker hangs",
         "VeltrixTickerStands",
         {f"veltrix_ticks_total{{{TICKER}}}": "0+30x200 6000x200"},
         "57m",
-        [Fires(WARNING, "No ticker has looked for due work for five minutes.")],
+        [ExpectedAlert(WARNING, "No ticker has looked for due work for five minutes.")],
     ),
     Case(
         "one command was set aside",
         "VeltrixQuarantined",
         {f'veltrix_decisions_total{{{PROCESSING}, outcome="quarantined"}}': "0x240 1x200"},
         "61m",
-        [Fires(CRITICAL, "1 commands were quarantined within the hour.")],
+        [ExpectedAlert(CRITICAL, "1 commands were quarantined within the hour.")],
     ),
     Case(
         "the first violation",
@@ -316,7 +316,7 @@ DECIDING = [
         {f'veltrix_invariant_violations_total{{{NOTIFICATION}, invariant="pools_balance"}}': "0x240 1x200"},
         "61m",
         [
-            Fires(
+            ExpectedAlert(
                 CRITICAL | {"invariant": "pools_balance"},
                 "pools_balance did not hold when it was last looked at.",
             )
@@ -327,7 +327,7 @@ DECIDING = [
         "VeltrixNothingChecked",
         {f'veltrix_invariant_checks_total{{{NOTIFICATION}, invariant="pools_balance"}}': "0+2x100 200x380"},
         "50m",
-        [Fires(WARNING, "No invariant has been looked at for 15 minutes.")],
+        [ExpectedAlert(WARNING, "No invariant has been looked at for 15 minutes.")],
     ),
 ]
 
@@ -340,7 +340,7 @@ NOTICES = [
             f'veltrix_notices_waiting{{{NOTIFICATION}, channel="email"}}': flat(300),
         },
         "5m",
-        [Fires(CRITICAL, "More than 20 notices wait, the oldest for 15m 0s.")],
+        [ExpectedAlert(CRITICAL, "More than 20 notices wait, the oldest for 15m 0s.")],
     ),
     Case(
         "three mailboxes defer delivery",
@@ -362,14 +362,14 @@ NOTICES = [
         "VeltrixNoticesUnplanned",
         {f'veltrix_facts_unplanned{{{NOTIFICATION}, partition="0"}}': flat(3_000)},
         "10m",
-        [Fires(WARNING | ZERO, "3000 facts of partition 0 wait for notification.")],
+        [ExpectedAlert(WARNING | ZERO, "3000 facts of partition 0 wait for notification.")],
     ),
     Case(
         "a third is refused",
         "VeltrixNoticesRefused",
         {attempts("refused"): rising(5)},
         "30m",
-        [Fires(WARNING, "Of all attempts within 15 minutes, 33.33% were refused.")],
+        [ExpectedAlert(WARNING, "Of all attempts within 15 minutes, 33.33% were refused.")],
     ),
     Case(
         "one of the only two was refused",
@@ -383,10 +383,10 @@ NOTICES = [
     Case(
         "three more were given up",
         "VeltrixDeadLetters",
-        {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': from_then_on(5, 8)},
+        {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': step_change(5, 8)},
         "70m",
         [
-            Fires(
+            ExpectedAlert(
                 WARNING,
                 "8 notices have used up their attempts; there were fewer an hour ago.",
             )
@@ -395,7 +395,7 @@ NOTICES = [
     Case(
         "an operator has them sent again",
         "VeltrixDeadLetters",
-        {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': from_then_on(5, 1)},
+        {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': step_change(5, 1)},
         "70m",
     ),
     Case(
@@ -403,21 +403,25 @@ NOTICES = [
         "VeltrixNoticesUnknown",
         {f"veltrix_notice_attempts_unknown{{{NOTIFICATION}}}": "5x200 7x300"},
         "60m",
-        [Fires(WARNING, "Within 30 minutes, 2 attempts ended so.")],
+        [ExpectedAlert(WARNING, "Within 30 minutes, 2 attempts ended so.")],
     ),
     Case(
         "a webhook's answer was lost, and its endpoint asked for that to be decided by hand",
         "VeltrixNoticesHeld",
         {f"veltrix_notices_held{{{NOTIFICATION}}}": flat(3)},
         "20m",
-        [Fires(WARNING, "3 notices are held.")],
+        [ExpectedAlert(WARNING, "3 notices are held.")],
     ),
     Case(
         "an endpoint has failed for a quarter of an hour",
         "VeltrixBreakerOpen",
         {f'veltrix_notice_targets{{{NOTIFICATION}, state="open"}}': flat(1)},
         "20m",
-        [Fires(WARNING, "1 of them: veltrix endpoint list, and the log of notification, say which and why.")],
+        [
+            ExpectedAlert(
+                WARNING, "1 of them: veltrix endpoint list, and the log of notification, say which and why."
+            )
+        ],
     ),
     Case(
         "a relay takes connections and says nothing: each probe lasts for half a minute",
@@ -427,7 +431,11 @@ NOTICES = [
             f'veltrix_notice_targets{{{NOTIFICATION}, state="half_open"}}': " ".join(["0 0 0 0 1 1"] * 14),
         },
         "20m",
-        [Fires(WARNING, "1 of them: veltrix endpoint list, and the log of notification, say which and why.")],
+        [
+            ExpectedAlert(
+                WARNING, "1 of them: veltrix endpoint list, and the log of notification, say which and why."
+            )
+        ],
     ),
     Case(
         "an endpoint was away for five minutes",

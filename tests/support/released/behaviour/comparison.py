@@ -15,7 +15,7 @@ from typing import Any
 
 from tests.support.docs.examples import with_stand_in
 from tests.support.paths import ROOT
-from tests.support.released.stored import Asked, Difference, differences
+from tests.support.released.stored import Difference, RequestKey, differences
 
 Observations = dict[str, Any]
 _WORDING = re.compile(r"(.*\.)?(detail|message|meaning|problem)")
@@ -50,7 +50,7 @@ def changes(earlier: Observations, later: Observations) -> list[Difference]:
     """Return all differences except new fields and rewording. If a status differs, report only the status."""
     result = []
     for label, before in earlier.items():
-        step = list(differences({Asked("", label): before}, {Asked("", label): later.get(label)}))
+        step = list(differences({RequestKey("", label): before}, {RequestKey("", label): later.get(label)}))
         statuses = [difference for difference in step if difference.field == "status"]
         result += statuses or [difference for difference in step if not _is_reworded(difference, before)]
     return result

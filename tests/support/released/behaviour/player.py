@@ -14,7 +14,7 @@ from pathlib import Path
 from random import Random
 
 import veltrix
-from tests.support.released.behaviour.site import Memory, Site
+from tests.support.released.behaviour.site import Site, StoryState
 from tests.support.released.behaviour.stories import stories
 from tests.support.released.behaviour.virtual_time import seeded_entropy, virtual_time
 
@@ -28,7 +28,7 @@ def main(
     transcript = {}
     for name, parts in stories(Path(manual), seeds).items():
         for number, part in enumerate(parts if re.fullmatch(only, name) else ()):
-            directory, memory = Path(output, name, str(number)), Memory(Random(name))
+            directory, memory = Path(output, name, str(number)), StoryState(Random(name))
             directory.mkdir(parents=True)
             if number:
                 shutil.copytree(Path(earlier_output, name, str(number - 1)), directory, dirs_exist_ok=True)

@@ -54,7 +54,7 @@ def url_of(listener: socket.socket) -> str:
 
 
 @dataclass
-class Memory:
+class StoryState:
     """The state of a story, saved with the data so that another version can continue it."""
 
     random: Random
@@ -76,7 +76,7 @@ class Site:
     directory: Path
     front: socket.socket
     outside: socket.socket
-    memory: Memory
+    memory: StoryState
 
     def __post_init__(self) -> None:
         self.url, self.webhook_url = url_of(self.front), f"{url_of(self.outside)}/hooks"

@@ -10,8 +10,8 @@ from tests.support.simulator.mutants import (
     processing,
     registration,
     rules,
+    seats,
     slots,
-    spots,
 )
 from tests.support.simulator.mutants.planting import Mutant
 
@@ -28,7 +28,7 @@ MUTANTS: dict[str, Mutant] = {
         courses,
         draws,
         slots,
-        spots,
+        seats,
     )
     for mutant in module.MUTANTS
 }

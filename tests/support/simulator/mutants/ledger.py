@@ -14,10 +14,12 @@ _RELAYED = """    async def relayed(
     ) -> None:
         self._check_open()
 """
-_OLDER = "        if found.head.term > term or (found.head.term == term and found.head.owner != owner):\n"
-_OWNED = """            raise Fenced(
+_TERM_CHECK = (
+    "        if found.head.term > term or (found.head.term == term and found.head.owner != owner):\n"
+)
+_RAISE_FENCED = """            raise Fenced(
                 f"partition {partition} is owned by"""
-_HALVES = '''    async def put_rows(self, changes, staged=None):
+_SPLIT_COMMIT_METHODS = '''    async def put_rows(self, changes, staged=None):
         """One half of a commit: decisions, facts and rows."""
         staged = staged or self._tables.check(changes)
         self._tables.apply(changes, staged, self._clock.now_ms())
@@ -64,8 +66,8 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                _OLDER + _OWNED,
-                "        if False:\n" + _OWNED,
+                _TERM_CHECK + _RAISE_FENCED,
+                "        if False:\n" + _RAISE_FENCED,
             ),
         ),
         rare=True,
@@ -88,7 +90,7 @@ MUTANTS = (
         await self._write(lambda: self._ledger.put(changes, checked[-1]))
 """,
             ),
-            Patch(_LEDGER, _RELAYED, _HALVES + _RELAYED),
+            Patch(_LEDGER, _RELAYED, _SPLIT_COMMIT_METHODS + _RELAYED),
         ),
         complaint="a batch was written under|went back from|not one transaction",
         faults=("late_writes", "slow_commits"),
@@ -110,7 +112,7 @@ MUTANTS = (
         await self._write(lambda: self._ledger.put_rows(changes, checked[-1]))
 """,
             ),
-            Patch(_LEDGER, _RELAYED, _HALVES + _RELAYED),
+            Patch(_LEDGER, _RELAYED, _SPLIT_COMMIT_METHODS + _RELAYED),
         ),
         complaint="not one transaction",
     ),
@@ -125,7 +127,7 @@ MUTANTS = (
         await self._write(lambda: self._ledger.put_head(changes))
 """,
             ),
-            Patch(_LEDGER, _RELAYED, _HALVES + _RELAYED),
+            Patch(_LEDGER, _RELAYED, _SPLIT_COMMIT_METHODS + _RELAYED),
         ),
         complaint="not one transaction",
     ),
@@ -156,8 +158,8 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                _OLDER + _OWNED,
-                "        if found.head.term >= term:\n" + _OWNED,
+                _TERM_CHECK + _RAISE_FENCED,
+                "        if found.head.term >= term:\n" + _RAISE_FENCED,
             ),
         ),
         complaint="fenced by its own term",

@@ -20,7 +20,7 @@ CALM = ("duplicate",)
 """A harmless set of faults. Bugs in the rules need many decisions, which other faults prevent."""
 
 
-class Misplanted(Exception):
+class StalePatchError(Exception):
     """A patch no longer fits the source, so the mutant must be updated."""
 
 
@@ -32,11 +32,11 @@ class Patch:
     before: str
     after: str
 
-    def planted_in(self, source: str) -> str:
+    def apply_to(self, source: str) -> str:
         """Return the patched source, or raise `StalePatchError`."""
         count = source.count(self.before)
         if count != 1:
-            raise Misplanted(f"{self.module} has this text {count} times, not once:\n{self.before}")
+            raise StalePatchError(f"{self.module} has this text {count} times, not once:\n{self.before}")
         return source.replace(self.before, self.after)
 
 
@@ -79,7 +79,7 @@ class _Loader(SourceFileLoader):
         source = self.get_source(fullname)
         assert source is not None, "a module has a source"
         for patch in self._patches:
-            source = patch.planted_in(source)
+            source = patch.apply_to(source)
         return self.source_to_code(source.encode(), self.get_filename(fullname))
 
 
@@ -114,14 +114,14 @@ def check(mutant: Mutant) -> None:
     for module in {patch.module for patch in mutant.patches}:
         spec = PathFinder.find_spec(module.rpartition(".")[2], _folders(module))
         if spec is None or spec.origin is None:
-            raise Misplanted(f"there is no module {module}")
+            raise StalePatchError(f"there is no module {module}")
         source = original = SourceFileLoader(module, spec.origin).get_source(module) or ""
         for patch in mutant.patches:
             if patch.module == module:
-                source = patch.planted_in(source)
+                source = patch.apply_to(source)
         compile(source, spec.origin, "exec")
         if undefined := _undefined_globals(source) - _undefined_globals(original):
-            raise Misplanted(f"{module} does not define {', '.join(sorted(undefined))}")
+            raise StalePatchError(f"{module} does not define {', '.join(sorted(undefined))}")
 
 
 def _undefined_globals(source: str) -> set[str]:

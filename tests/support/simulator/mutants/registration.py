@@ -5,7 +5,7 @@ Each has a name, the invariant it breaks, source patches, and the simulator's ex
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 
-_DESK = "veltrix.commands.gateway"
+_GATEWAY = "veltrix.commands.gateway"
 _ERASURES = "veltrix.organizers.privacy.erasures"
 _PAYLOADS = "veltrix.organizers.privacy.stored_payloads"
 _SUBMITTER = "veltrix.commands.submitter"
@@ -17,7 +17,7 @@ MUTANTS = (
         "an acknowledged command is durable",
         (
             Patch(
-                _DESK,
+                _GATEWAY,
                 "                appended: Appended | Problem = await self._log.append(partition, record)\n",
                 "                self._task = asyncio.create_task(self._log.append(partition, record))\n"
                 "                self._task.add_done_callback(lambda done: done.exception())\n"
@@ -31,7 +31,7 @@ MUTANTS = (
         "an acknowledged command is durable",
         (
             Patch(
-                _DESK,
+                _GATEWAY,
                 "                appended = self._append_problem(envelope, progress, error)\n",
                 "                appended = Appended(partition, progress.end_offset, 0)\n"
                 "                if not isinstance(error, OutcomeUnknown):\n"
@@ -46,7 +46,7 @@ MUTANTS = (
         "what was turned away was not appended",
         (
             Patch(
-                _DESK,
+                _GATEWAY,
                 "        self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)\n",
                 "        try:\n"
                 "            self.admit(partition, envelope.event, type(envelope.body) is Register)\n"
@@ -108,7 +108,7 @@ MUTANTS = (
         "a used key is good for the same request and for no other",
         (
             Patch(
-                _DESK,
+                _GATEWAY,
                 "            waiting = waiters.pop(decision.command + decision.fingerprint, None)\n",
                 "            waiting = next((waiters.pop(key) for key in list(waiters) "
                 "if key.startswith(decision.command)), None)\n",

@@ -74,7 +74,7 @@ def _runs(mutant: Mutant, first: int, count: int) -> Iterator[tuple[int | None, 
             yield seed, run(seed, SECONDS, faults=mutant.faults)
 
 
-def look(mutant: Mutant, first: int, count: int) -> Search:
+def find_bug(mutant: Mutant, first: int, count: int) -> Search:
     """Run simulations until the mutant's intended invariant fails."""
     from veltrix.lab.simulator.shrink import kind_of
 
@@ -88,7 +88,7 @@ def look(mutant: Mutant, first: int, count: int) -> Search:
     return replace(search, cpu_s=round(time.process_time(), 1), others=list(others.values()))
 
 
-def keep(mutant: Mutant, first: int, count: int) -> Search:
+def save_scenario(mutant: Mutant, first: int, count: int) -> Search:
     """Shrink the first run that finds the bug, and save it."""
     from veltrix.lab.simulator.explore import run_plan
     from veltrix.lab.simulator.scenarios import Scenario, to_text
@@ -107,7 +107,7 @@ def main(action: str, name: str, first: str, count: str) -> None:
     mutant = MUTANTS[name]
     check(mutant)
     plant(mutant)
-    search = {"look": look, "keep": keep}[action](mutant, int(first), int(count))
+    search = {"look": find_bug, "keep": save_scenario}[action](mutant, int(first), int(count))
     sys.stdout.write(json.dumps(asdict(search)) + "\n")
 
 

@@ -16,7 +16,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from tests.support.conformance.on_kafka import prepared
+from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaFeed
 from veltrix.adapters.kafka.settings import client, consumer
@@ -28,7 +28,7 @@ FACT = FACTS[FactKind.PERSON_ERASED]
 async def test_feed_works_without_consumer_group_permissions_and_logs_no_warning(
     kafka_broker: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    settings = await prepared(tmp_path, kafka_broker, client_id=f"topics-only-{tmp_path.name}")
+    settings = await create_test_topics(tmp_path, kafka_broker, client_id=f"topics-only-{tmp_path.name}")
     group = consumer(settings)["group.id"]
     only_others = AclBinding(
         ResourceType.GROUP, group, ResourcePatternType.LITERAL, "User:somebody-else", "*", AclOperation.ALL,

@@ -12,7 +12,12 @@ import pytest
 
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.delivering import delivering
-from tests.support.webhook.scenes import Moody, a_receiver, checked, three_people
+from tests.support.webhook.scenes import (
+    FlakyHandler,
+    assert_delivered,
+    fake_clock_receiver,
+    publish_three_registrations,
+)
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.ports.notification.admin_actions import AdminActionKind
@@ -20,53 +25,54 @@ from veltrix.ports.notification.notices import NoticeStatus, Wanted
 from veltrix.ports.notification.settings import OnUnknown
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-CLEAN = [
-    acts.answer(500), acts.answer(404), acts.answer(307, location="/"), acts.answer(429, retry_after="7"),
-    acts.answer(503, retry_after="Wed, 21 Oct 2099 07:28:00 GMT"),
+REJECTIONS = [
+    acts.respond_with(500), acts.respond_with(404), acts.respond_with(307, location="/"),
+    acts.respond_with(429, retry_after="7"),
+    acts.respond_with(503, retry_after="Wed, 21 Oct 2099 07:28:00 GMT"),
 ]  # fmt: skip
-LOST = [acts.reset, acts.close_after_body]
-ACCEPTING = [acts.half_an_answer, acts.drip(status_line=False)]
+DISCONNECTS = [acts.reset, acts.close_after_body]
+ACCEPTING = [acts.truncated_response, acts.drip(status_line=False)]
 
 
-@pytest.mark.parametrize("behaviour", CLEAN)
+@pytest.mark.parametrize("behaviour", REJECTIONS)
 async def test_rejected_webhook_is_retried_without_duplicates(stores, behaviour):
-    flaky = Moody(behaviour, takes=False)
-    async with a_receiver(flaky) as receiver, delivering(*stores) as harness:
+    flaky = FlakyHandler(behaviour, takes=False)
+    async with fake_clock_receiver(flaky) as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url)
-        await three_people(harness)
-        await checked(harness, receiver, flaky, 5)
-        assert await harness.unknown() == 0
-        assert set(flaky.seen.values()) == {3}
+        await publish_three_registrations(harness)
+        await assert_delivered(harness, receiver, flaky, 5)
+        assert await harness.count_unknown() == 0
+        assert set(flaky.attempts.values()) == {3}
         first = (await harness.webhooks())[0]
         assert [row.outcome for row in await harness.attempts(first)] == ["not_sent", "not_sent", "accepted"]
 
 
-@pytest.mark.parametrize("behaviour", LOST)
+@pytest.mark.parametrize("behaviour", DISCONNECTS)
 async def test_disconnect_after_the_body_counts_as_unknown_and_is_retried(stores, behaviour):
-    flaky = Moody(behaviour, takes=True)
-    async with a_receiver(flaky) as receiver, delivering(*stores) as harness:
+    flaky = FlakyHandler(behaviour, takes=True)
+    async with fake_clock_receiver(flaky) as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url)
-        await three_people(harness)
-        await checked(harness, receiver, flaky, 5)
-        assert await harness.unknown() == 10
+        await publish_three_registrations(harness)
+        await assert_delivered(harness, receiver, flaky, 5)
+        assert await harness.count_unknown() == 10
 
 
 @pytest.mark.parametrize("behaviour", [*ACCEPTING, "endless"])
 async def test_status_200_counts_as_accepted_whatever_the_body(stores, behaviour):
-    async with a_receiver() as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         receiver.behaviour = receiver.endless if behaviour == "endless" else behaviour
         await harness.endpoint(receiver.url)
-        await three_people(harness)
-        deliveries = await harness.until_over(5)
+        await publish_three_registrations(harness)
+        deliveries = await harness.until_finished(5)
         assert {delivery.status for delivery in deliveries} == {NoticeStatus.ACCEPTED}
         assert len(receiver.ids) == len(set(receiver.ids)) == 5
 
 
 async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores):
-    async with a_receiver(acts.answer(410)) as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver(acts.respond_with(410)) as receiver, delivering(*stores) as harness:
         endpoint = await harness.endpoint(receiver.url, ordered=True)
-        await three_people(harness)
-        statuses = Counter(delivery.status for delivery in await harness.until_over(5))
+        await publish_three_registrations(harness)
+        statuses = Counter(delivery.status for delivery in await harness.until_finished(5))
         assert statuses == {NoticeStatus.DEAD: 5}
         assert len(receiver.ids) == 1
         (target,) = await harness.notices.targets([endpoint.id])
@@ -85,7 +91,7 @@ async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores
 
 
 async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores):
-    async with a_receiver(acts.reset) as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver(acts.reset) as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, on_unknown=OnUnknown.HOLD, kinds=frozenset({"event.created"}))
         await harness.stage.event()
         await harness.stage.publish()
@@ -99,22 +105,22 @@ async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores)
         assert len(receiver.ids) == 1
         receiver.behaviour = acts.accept
         await harness.action(AdminActionKind.RELEASE, wanted=Wanted())
-        (delivery,) = await harness.until_over(1)
+        (delivery,) = await harness.until_finished(1)
         assert delivery.status is NoticeStatus.ACCEPTED
         assert receiver.ids == [delivery.notice.id] * 2
 
 
 async def test_a_replay_sends_the_same_id_again(stores):
-    async with a_receiver() as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url)
-        await three_people(harness)
-        deliveries = await harness.until_over(5)
+        await publish_three_registrations(harness)
+        deliveries = await harness.until_finished(5)
         replayed_id = deliveries[2].notice.id
-        receiver.came.clear()
+        receiver.request_arrived.clear()
         await harness.action(AdminActionKind.REPLAY, wanted=Wanted(ids=(replayed_id,)))
         async with asyncio.timeout(30):
-            await receiver.came.wait()
-        await harness.until_over(5)
+            await receiver.request_arrived.wait()
+        await harness.until_finished(5)
         assert Counter(receiver.ids)[replayed_id] == 2
         assert sum(Counter(receiver.ids).values()) == 6
         assert receiver.requests[-1][1] == next(
@@ -123,25 +129,25 @@ async def test_a_replay_sends_the_same_id_again(stores):
 
 
 async def test_a_restart_sends_nothing_twice(stores):
-    async with a_receiver() as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url)
-        event = await three_people(harness)
-        await harness.until_over(5)
+        event = await publish_three_registrations(harness)
+        await harness.until_finished(5)
         await harness.stop()
         await harness.start()
         await harness.stage.register(event, "Mary")
         await harness.stage.publish()
-        await harness.until_over(6)
+        await harness.until_finished(6)
         assert len(receiver.ids) == len(set(receiver.ids)) == 6
 
 
 async def test_ordered_endpoint_gets_the_next_webhook_without_waiting_for_a_poll(stores, monkeypatch):
     monkeypatch.setattr(limits, "NOTICE_POLL_S", 3_600.0)
-    async with a_receiver() as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver() as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, ordered=True)
-        await three_people(harness)
+        await publish_three_registrations(harness)
         async with asyncio.timeout(30):
             while len(receiver.ids) < 5:
-                receiver.came.clear()
-                await receiver.came.wait()
+                receiver.request_arrived.clear()
+                await receiver.request_arrived.wait()
     assert [fact["id"] for fact in receiver.facts()] == [f"0-{n}" for n in range(1, 6)]

@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.conformance.on_postgres import OwnNotices, OwnTables, opened_server, postgres_notices
-from tests.support.messaging.notices import ENDPOINT, a_notice
+from tests.support.conformance.on_postgres import ClosingNotices, ClosingTables, open_pool, postgres_notices
+from tests.support.messaging.notices import ENDPOINT, make_notice
 from veltrix.adapters.postgres.roles import NOTIFICATION, REGISTRATION
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.ports.errors import PortError
@@ -17,21 +17,21 @@ from veltrix.ports.notification.settings import Endpoint
 
 async def test_registration_role_can_read_but_not_write_notices(tmp_path, postgres_server):
     writer = await postgres_notices(tmp_path, postgres_server)
-    await writer.record(0, 0, 1, Planned([a_notice(1)]))
-    reader = OwnNotices(await opened_server(tmp_path, postgres_server, REGISTRATION))
+    await writer.record(0, 0, 1, Planned([make_notice(1)]))
+    reader = ClosingNotices(await open_pool(tmp_path, postgres_server, REGISTRATION))
     (delivery,) = await reader.search(Wanted("acme"), None, 10)
     assert delivery.notice.recipient == ENDPOINT
     assert await reader.attempts(delivery.notice.id) == []
     assert await reader.targets([ENDPOINT]) == []
     with pytest.raises(PortError):
-        await reader.record(0, 1, 2, Planned([a_notice(2)]))
+        await reader.record(0, 1, 2, Planned([make_notice(2)]))
     await reader.close()
     await writer.close()
 
 
 async def test_notification_role_can_read_but_not_write_endpoints(tmp_path, postgres_server):
     notification_settings = SqlNotificationSettings(
-        OwnTables(await opened_server(tmp_path, postgres_server, NOTIFICATION))
+        ClosingTables(await open_pool(tmp_path, postgres_server, NOTIFICATION))
     )
     assert await notification_settings.endpoints() == []
     assert await notification_settings.secrets([ENDPOINT]) == []

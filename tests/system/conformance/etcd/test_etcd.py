@@ -34,13 +34,13 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
 PARTITIONS = [f"partition/{number}" for number in range(4)]
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 LONG_LEASE_S = 600.0
 """Longer than a test waits, so that neither the end of a lease nor its renewal can cause a handover."""
 
 
 @pytest.fixture(scope="module")
-def trio(engine_tools: Tools) -> Iterator[EtcdCluster]:
+def etcd_nodes(engine_tools: Tools) -> Iterator[EtcdCluster]:
     """A three-member etcd cluster. Each test must leave it healthy."""
     try:
         with etcd_cluster(engine_tools) as cluster:
@@ -50,10 +50,10 @@ def trio(engine_tools: Tools) -> Iterator[EtcdCluster]:
 
 
 @pytest.fixture
-def settings(trio: EtcdCluster, tmp_path: Path) -> EtcdSettings:
+def settings(etcd_nodes: EtcdCluster, tmp_path: Path) -> EtcdSettings:
     """Settings with all three endpoints and a key prefix unique to the test."""
-    isolated = settings_in(tmp_path, trio.endpoints[0])
-    return EtcdSettings(trio.endpoints, prefix=isolated.prefix)
+    isolated = settings_in(tmp_path, etcd_nodes.endpoints[0])
+    return EtcdSettings(etcd_nodes.endpoints, prefix=isolated.prefix)
 
 
 class Owner:
@@ -63,37 +63,37 @@ class Owner:
         self.coordinator = coordinator
         self.client = client
         self.grants: dict[str, Grant] = {}
-        self.seen: list[tuple[str, Grant | None]] = []
+        self.history: list[tuple[str, Grant | None]] = []
         self._changed = asyncio.Event()
         self._tasks = [asyncio.create_task(self._own(resource)) for resource in resources]
 
     async def _own(self, resource: str) -> None:
         while True:
             grant = await self.coordinator.acquire(resource)
-            self._tell(resource, grant)
+            self._record(resource, grant)
             await grant.lost.wait()
-            self._tell(resource, None)
+            self._record(resource, None)
             await self.coordinator.release(grant)
 
-    def _tell(self, resource: str, grant: Grant | None) -> None:
+    def _record(self, resource: str, grant: Grant | None) -> None:
         if grant is None:
             self.grants.pop(resource, None)
         else:
             self.grants[resource] = grant
-        self.seen.append((resource, grant))
+        self.history.append((resource, grant))
         self._changed.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
         """Wait until `condition` holds, checking after each change of ownership."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while not condition():
                 self._changed.clear()
                 await self._changed.wait()
 
-    def sure(self) -> bool:
+    def is_lease_certain(self) -> bool:
         return not self.coordinator.unsure
 
-    async def owns(self, number: int) -> None:
+    async def wait_for_grants(self, number: int) -> None:
         """Wait until exactly `number` resources are owned."""
         await self.until(lambda: len(self.grants) == number)
 
@@ -106,7 +106,7 @@ class Owner:
 
 
 @asynccontextmanager
-async def owner(settings: EtcdSettings, resources: list[str]) -> AsyncIterator[Owner]:
+async def running_owner(settings: EtcdSettings, resources: list[str]) -> AsyncIterator[Owner]:
     """Run an owner that has its own etcd client."""
     client = await EtcdClient.open(settings)
     member = Owner(await EtcdCoordinator.open(client, group="processing"), client, resources)
@@ -116,57 +116,57 @@ async def owner(settings: EtcdSettings, resources: list[str]) -> AsyncIterator[O
         await member.stop()
 
 
-async def test_grants_survive_the_death_of_the_etcd_leader(trio: EtcdCluster, settings: EtcdSettings):
-    async with owner(settings, PARTITIONS) as member:
-        await member.owns(4)
+async def test_grants_survive_the_death_of_the_etcd_leader(etcd_nodes: EtcdCluster, settings: EtcdSettings):
+    async with running_owner(settings, PARTITIONS) as member:
+        await member.wait_for_grants(4)
         grants = list(member.grants.values())
-        leader = trio.leader()
-        trio.kill(leader)
+        leader = etcd_nodes.leader()
+        etcd_nodes.kill(leader)
         try:
-            new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
+            new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
             await asyncio.sleep(4.0)  # twice the lease's TTL, so an unrenewed lease would expire
             assert not any(grant.lost.is_set() for grant in [*grants, new_grant])
-            assert member.sure()
+            assert member.is_lease_certain()
         finally:
-            trio.start(leader)
-            trio.wait()
-    assert [grant for _, grant in member.seen] == grants
+            etcd_nodes.start(leader)
+            etcd_nodes.wait()
+    assert [grant for _, grant in member.history] == grants
 
 
 async def test_grants_are_kept_but_uncertain_while_etcd_is_paused_past_the_lease(
-    trio: EtcdCluster, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, settings: EtcdSettings
 ):
-    async with owner(settings, PARTITIONS) as member:
-        await member.owns(4)
+    async with running_owner(settings, PARTITIONS) as member:
+        await member.wait_for_grants(4)
         before = dict(member.grants)
-        trio.signal(signal.SIGSTOP)
+        etcd_nodes.signal(signal.SIGSTOP)
         try:
             await asyncio.sleep(5.0)
             assert member.grants == before
             assert not any(grant.lost.is_set() for grant in before.values())
-            assert not member.sure()
+            assert not member.is_lease_certain()
         finally:
-            trio.signal(signal.SIGCONT)
-        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
-        await member.owns(4)
-        assert member.sure()
+            etcd_nodes.signal(signal.SIGCONT)
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
+        await member.wait_for_grants(4)
+        assert member.is_lease_certain()
         for resource, grant in member.grants.items():
             assert grant is before[resource] or grant.term > before[resource].term
         assert new_grant.term > max(grant.term for grant in before.values())
 
 
-async def test_grants_survive_a_restart_of_all_etcd_members(trio: EtcdCluster, settings: EtcdSettings):
-    async with owner(settings, PARTITIONS) as member:
-        await member.owns(4)
+async def test_grants_survive_a_restart_of_all_etcd_members(etcd_nodes: EtcdCluster, settings: EtcdSettings):
+    async with running_owner(settings, PARTITIONS) as member:
+        await member.wait_for_grants(4)
         before = dict(member.grants)
-        trio.kill()
+        etcd_nodes.kill()
         await asyncio.sleep(3.0)
         assert member.grants == before
         assert not any(grant.lost.is_set() for grant in before.values())
-        trio.start()
-        trio.wait()
-        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
-        await member.owns(4)
+        etcd_nodes.start()
+        etcd_nodes.wait()
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
+        await member.wait_for_grants(4)
         assert all(grant.term >= before[name].term for name, grant in member.grants.items())
         assert new_grant.term > max(grant.term for grant in before.values())
 
@@ -189,14 +189,14 @@ async def test_owned_resources_lists_only_current_grants(settings: EtcdSettings)
 
 async def test_joining_member_gets_its_share_without_waiting_for_a_lease(settings: EtcdSettings):
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as first:
-        await first.owns(4)
-        async with owner(settings, PARTITIONS) as second:
-            await second.owns(2)
-            await first.owns(2)
+    async with running_owner(settings, PARTITIONS) as first:
+        await first.wait_for_grants(4)
+        async with running_owner(settings, PARTITIONS) as second:
+            await second.wait_for_grants(2)
+            await first.wait_for_grants(2)
             assert not set(first.grants) & set(second.grants)
-            async with owner(settings, PARTITIONS) as third:
-                await third.owns(1)
+            async with running_owner(settings, PARTITIONS) as third:
+                await third.wait_for_grants(1)
                 await asyncio.sleep(0.3)  # nothing else moves
                 assert sorted(len(member.grants) for member in (first, second, third)) == [1, 1, 2]
                 kept = {**first.grants, **second.grants, **third.grants}
@@ -205,17 +205,17 @@ async def test_joining_member_gets_its_share_without_waiting_for_a_lease(setting
 
 async def test_stopping_member_hands_over_its_resources_without_waiting_for_its_lease(settings: EtcdSettings):
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as first:
-        await first.owns(4)
-        async with owner(settings, PARTITIONS) as second:
-            await second.owns(2)
+    async with running_owner(settings, PARTITIONS) as first:
+        await first.wait_for_grants(4)
+        async with running_owner(settings, PARTITIONS) as second:
+            await second.wait_for_grants(2)
             terms = {resource: grant.term for resource, grant in second.grants.items()}
-            await first.owns(2)
-        await first.owns(4)
+            await first.wait_for_grants(2)
+        await first.wait_for_grants(4)
         assert all(first.grants[resource].term > term for resource, term in terms.items())
 
 
-class Process:
+class MemberProcess:
     """An owner in a subprocess, which prints each change of ownership as a JSON line."""
 
     def __init__(self, settings: EtcdSettings, resources: list[str]) -> None:
@@ -228,7 +228,7 @@ class Process:
         """Return the resource and term of the next `count` output lines of one kind."""
         assert self.process.stdout is not None
         changes: list[tuple[str, str]] = []
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while len(changes) < count:
                 line = await asyncio.to_thread(self.process.stdout.readline)
                 assert line, "the member process exited"
@@ -246,64 +246,66 @@ class Process:
 
 
 @pytest.fixture
-def process(settings: EtcdSettings) -> Iterator[Process]:
+def process(settings: EtcdSettings) -> Iterator[MemberProcess]:
     """A process that owns partitions."""
-    member = Process(settings, PARTITIONS)
+    member = MemberProcess(settings, PARTITIONS)
     yield member
     member.end()
 
 
-def term_of(text: str) -> Term:
+def parse_term(text: str) -> Term:
     """Parse a printed term. Compared as text, 1.10 would sort before 1.9."""
     return Term(*map(int, text.split(".")))
 
 
 async def test_owner_paused_past_its_lease_loses_its_grants_and_rejoins(
-    process: Process, settings: EtcdSettings
+    process: MemberProcess, settings: EtcdSettings
 ):
     old = dict(await process.until("owns", 4))
     process.process.send_signal(signal.SIGSTOP)
-    async with owner(settings, PARTITIONS) as member:
-        await member.owns(4)
-        assert all(grant.term > term_of(old[name]) for name, grant in member.grants.items())
+    async with running_owner(settings, PARTITIONS) as member:
+        await member.wait_for_grants(4)
+        assert all(grant.term > parse_term(old[name]) for name, grant in member.grants.items())
         process.process.send_signal(signal.SIGCONT)
         lost = dict(await process.until("lost", 4))
         assert lost == old
         regained = dict(await process.until("owns", 2))
-        await member.owns(2)
+        await member.wait_for_grants(2)
         assert not set(regained) & set(member.grants)
         assert not set(regained.values()) & set(old.values())
 
 
-async def test_slow_member_hands_over_and_takes_back_when_alone(process: Process, settings: EtcdSettings):
+async def test_slow_member_hands_over_and_takes_back_when_alone(
+    process: MemberProcess, settings: EtcdSettings
+):
     """A member that runs a tenth of the time is better than no owner, but worse than a healthy one."""
     await process.until("owns", 4)
     with throttled([find(process.process.pid)]):
-        async with owner(settings, PARTITIONS) as healthy:
-            await healthy.owns(4)
+        async with running_owner(settings, PARTITIONS) as healthy:
+            await healthy.wait_for_grants(4)
         await process.until("owns", 4)
 
 
-async def test_hung_event_loop_hands_over_while_it_hangs(process: Process, settings: EtcdSettings):
+async def test_hung_event_loop_hands_over_while_it_hangs(process: MemberProcess, settings: EtcdSettings):
     """A separate thread keeps renewing the lease, but the partitions must move anyway."""
     await process.until("owns", 4)
-    async with owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
-        await hung.owns(2)
-        deadline_s, prefix = time.monotonic() + PATIENCE_S, f"{settings.prefix}/coordination/owners/"
+    async with running_owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
+        await hung.wait_for_grants(2)
+        deadline_s, prefix = time.monotonic() + TIMEOUT_S, f"{settings.prefix}/coordination/owners/"
         while hung.coordinator.member.encode() in {entry.value for entry in hung.client.list(prefix).entries}:
             assert time.monotonic() < deadline_s
             time.sleep(0.2)  # noqa: ASYNC251 - the hang
         await process.until("owns", 2)
-        await hung.owns(0)
+        await hung.wait_for_grants(0)
 
 
 async def test_nothing_moves_when_all_members_hang(settings: EtcdSettings):
     """A hand-over needs a healthy member."""
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as first:
-        await first.owns(4)
-        async with owner(settings, PARTITIONS) as second:
-            await second.owns(2)
+    async with running_owner(settings, PARTITIONS) as first:
+        await first.wait_for_grants(4)
+        async with running_owner(settings, PARTITIONS) as second:
+            await second.wait_for_grants(2)
             grants = [*first.grants.values(), *second.grants.values()]
             time.sleep(5.0)  # noqa: ASYNC251 - both members share this event loop
             await asyncio.sleep(0.5)
@@ -311,14 +313,14 @@ async def test_nothing_moves_when_all_members_hang(settings: EtcdSettings):
 
 
 async def test_killed_owner_is_replaced_after_its_two_second_lease(
-    trio: EtcdCluster, process: Process, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, process: MemberProcess, settings: EtcdSettings
 ):
-    async with owner(settings, PARTITIONS) as member:
+    async with running_owner(settings, PARTITIONS) as member:
         await process.until("owns", 2)
-        await member.owns(2)
-        assert await asyncio.to_thread(granted_ttls_s, trio, settings) == {2}
+        await member.wait_for_grants(2)
+        assert await asyncio.to_thread(granted_ttls_s, etcd_nodes, settings) == {2}
         process.process.kill()
-        await member.owns(4)
+        await member.wait_for_grants(4)
 
 
 def granted_ttls_s(cluster: EtcdCluster, settings: EtcdSettings) -> set[int]:
@@ -332,21 +334,21 @@ def granted_ttls_s(cluster: EtcdCluster, settings: EtcdSettings) -> set[int]:
 
 
 async def test_release_during_a_broken_watch_is_noticed_despite_compaction(
-    trio: EtcdCluster, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, settings: EtcdSettings
 ):
-    async with relay(trio.endpoints[0]) as proxy, owner(settings, ["slot/1"]) as first:
-        await first.owns(1)
-        async with owner(replace(settings, endpoints=(proxy.address,)), ["slot/1"]) as other:
+    async with relay(etcd_nodes.endpoints[0]) as proxy, running_owner(settings, ["slot/1"]) as first:
+        await first.wait_for_grants(1)
+        async with running_owner(replace(settings, endpoints=(proxy.address,)), ["slot/1"]) as other:
             proxy.cut()
             await first.stop()
-            trio.ctl("compact", str((await latest(settings)).revision))
+            etcd_nodes.ctl("compact", str((await read_revision(settings)).revision))
             proxy.heal()
-            await other.owns(1)
-        async with owner(settings, ["slot/1"]) as last:
-            await last.owns(1)
+            await other.wait_for_grants(1)
+        async with running_owner(settings, ["slot/1"]) as last:
+            await last.wait_for_grants(1)
 
 
-async def latest(settings: EtcdSettings) -> Listing:
+async def read_revision(settings: EtcdSettings) -> Listing:
     client = await EtcdClient.open(settings)
     try:
         return await client.run(client.revision)
@@ -355,27 +357,30 @@ async def latest(settings: EtcdSettings) -> Listing:
 
 
 async def test_client_fails_over_from_a_silent_connection_without_losing_grants(
-    trio: EtcdCluster, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, settings: EtcdSettings
 ):
-    async with relay(trio.endpoints[0]) as proxy:
-        mixed = replace(settings, endpoints=(proxy.address, trio.endpoints[1]))
-        async with owner(settings, ["ticker"]) as rival, owner(mixed, [*PARTITIONS, "ticker"]) as member:
-            await rival.owns(1)
-            await member.owns(4)
+    async with relay(etcd_nodes.endpoints[0]) as proxy:
+        mixed = replace(settings, endpoints=(proxy.address, etcd_nodes.endpoints[1]))
+        async with (
+            running_owner(settings, ["ticker"]) as rival,
+            running_owner(mixed, [*PARTITIONS, "ticker"]) as member,
+        ):
+            await rival.wait_for_grants(1)
+            await member.wait_for_grants(4)
             proxy.mute()
             await rival.stop()
-            await member.owns(5)
+            await member.wait_for_grants(5)
             assert not any(grant.lost.is_set() for grant in member.grants.values())
-            assert [name for name, grant in member.seen if grant is None] == []
+            assert [name for name, grant in member.history if grant is None] == []
 
 
 async def test_client_skips_endpoints_that_refuse_or_do_not_respond(
-    trio: EtcdCluster, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, settings: EtcdSettings
 ):
-    async with relay(trio.endpoints[0]) as silent:
+    async with relay(etcd_nodes.endpoints[0]) as silent:
         silent.mute()
-        mixed = replace(settings, endpoints=("127.0.0.1:1", silent.address, *trio.endpoints))
-        async with asyncio.timeout(PATIENCE_S), owner(mixed, ["partition/0"]) as member:
-            await member.owns(1)
+        mixed = replace(settings, endpoints=("127.0.0.1:1", silent.address, *etcd_nodes.endpoints))
+        async with asyncio.timeout(TIMEOUT_S), running_owner(mixed, ["partition/0"]) as member:
+            await member.wait_for_grants(1)
     with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
         await EtcdClient.open(EtcdSettings(("127.0.0.1:1",)))

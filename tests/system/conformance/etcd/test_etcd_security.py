@@ -17,7 +17,7 @@ from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 
 
 @pytest.fixture(scope="module")
@@ -120,13 +120,13 @@ async def test_login_requires_the_role_and_is_renewed_after_an_etcd_restart(
     grant = await coordinator.acquire("partition/0")
     secured.kill(0)
     secured.start(0)
-    ticker = await asyncio.wait_for(coordinator.acquire("ticker"), PATIENCE_S)
+    ticker = await asyncio.wait_for(coordinator.acquire("ticker"), TIMEOUT_S)
     assert ticker.term > grant.term
     assert not grant.lost.is_set()
     other = await EtcdCoordinator.open(client, group="processing")
     waiting = asyncio.create_task(other.acquire("ticker"))
     await coordinator.release(ticker)
-    assert (await asyncio.wait_for(waiting, PATIENCE_S)).term > ticker.term
+    assert (await asyncio.wait_for(waiting, TIMEOUT_S)).term > ticker.term
     await other.close()
     await coordinator.close()
     await client.close()

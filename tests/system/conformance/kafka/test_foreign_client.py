@@ -12,7 +12,7 @@ from confluent_kafka import Message, Producer
 
 from tests.support.conformance.any_record import letters
 from tests.support.conformance.batches import CommandGateway
-from tests.support.conformance.on_kafka import prepared
+from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.conformance.on_postgres import postgres_ledger
 from tests.support.domain.partition import event_spec
 from tests.support.processing.replaying import Replay
@@ -28,10 +28,10 @@ from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.ledger import Head
 from veltrix.processing.service import ProcessingService
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
-class Decided(NullMetrics):
+class ProgressMetrics(NullMetrics):
     """Metrics that set an event whenever a batch is committed or facts are published."""
 
     def __init__(self) -> None:
@@ -45,7 +45,7 @@ class Decided(NullMetrics):
         self.progressed.set()
 
 
-class Site:
+class Pipeline:
     """Processing on Kafka and PostgreSQL, and a client that writes to its topic."""
 
     def __init__(
@@ -67,18 +67,18 @@ class Site:
             producer.init_transactions(30)
             producer.begin_transaction()
         for value in values:
-            target, callback = (topic, None) if topic else (self.settings.commands, self.delivered)
+            target, callback = (topic, None) if topic else (self.settings.commands, self.on_delivery)
             producer.produce(target, value, partition=0, headers=headers, on_delivery=callback)
         assert producer.flush(30) == 0
         return producer
 
-    def delivered(self, error: object, message: Message) -> None:
+    def on_delivery(self, error: object, message: Message) -> None:
         assert error is None
         self.end = max(self.end, (message.offset() or 0) + 1)
 
-    async def decided(self) -> Head:
+    async def wait_until_decided(self) -> Head:
         """Wait until all written records are decided and their facts are published."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while True:
                 self.metrics.progressed.clear()
                 head = await self.ledger.head(0)
@@ -90,20 +90,20 @@ class Site:
                     return head
                 await asyncio.wait([asyncio.ensure_future(self.metrics.progressed.wait())], timeout=0.5)
 
-    async def opened(self, slug: str, *before: Envelope) -> str:
+    async def open_event(self, slug: str, *before: Envelope) -> str:
         """Create and open an event. Its id depends on Kafka's timestamp, so it is read from the ledger."""
-        created = self.commands.ask(CreateEvent(event_spec(slug=slug), "key_hash"))
+        created = self.commands.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
         self.write(*map(encode_command, (*before, created)))
-        await self.decided()
+        await self.wait_until_decided()
         decision = await self.ledger.decision(created.id)
-        self.write(encode_command(self.commands.ask(OpenEvent(), decision[0].event)))
+        self.write(encode_command(self.commands.envelope(OpenEvent(), decision[0].event)))
         return str(decision[0].event)
 
-    async def goes_on(self) -> None:
+    async def assert_still_processing(self) -> None:
         """Assert that a new registration is accepted and that a replay reproduces the ledger."""
-        registered = self.commands.register(await self.opened("afterwards"))
+        registered = self.commands.register(await self.open_event("afterwards"))
         self.write(encode_command(registered))
-        await self.decided()
+        await self.wait_until_decided()
         assert await self.refusal_of(registered.id) == (Outcome.ACCEPTED, None)
         assert not self.service.stuck
         await self.replay()
@@ -121,7 +121,7 @@ class Site:
             await KafkaLog.open(self.settings, write=False),
         )
         replay.log = log.identity
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while replay.state.next_offset < self.end:
                 await replay.decide(await log.read(0, replay.state.next_offset, 1_000, 5.0))
         await log.close()
@@ -129,9 +129,9 @@ class Site:
 
 
 @pytest.fixture
-async def site(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> AsyncIterator[Site]:
+async def pipeline(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> AsyncIterator[Pipeline]:
     """A running service on a topic of its own."""
-    settings = await prepared(tmp_path, kafka_broker, 1)
+    settings = await create_test_topics(tmp_path, kafka_broker, 1)
     log = await KafkaLog.open(settings)
     ledger = await postgres_ledger(tmp_path, postgres_server)
     feed = await KafkaFeed.open(settings, listen=False)
@@ -144,57 +144,59 @@ async def site(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> Async
         MemoryVault(),
         MemoryCoordinator(),
         SystemClock(),
-        Decided(),
+        ProgressMetrics(),
         ticks=False,
     )
     await service.start()
-    yield Site(settings, log, ledger, service)
+    yield Pipeline(settings, log, ledger, service)
     await service.stop()
     for resource in (replies, feed, ledger, log):
         await resource.close()
 
 
 @pytest.mark.parametrize("rules", [1, NEWEST_RULES])
-async def test_identifier_of_6000_letters_is_refused_without_blocking(site: Site, rules: int):
+async def test_identifier_of_6000_letters_is_refused_without_blocking(pipeline: Pipeline, rules: int):
     """Regression test: PostgreSQL cannot index such a value, which used to block the partition
     permanently.
     """
-    event = await site.opened("conf", site.commands.ask(AdoptRules(rules), actor=Actor.SYSTEM))
-    foreign = site.commands.register(event, letters(6_000))
-    site.write(encode_command(foreign))
-    await site.decided()
+    event = await pipeline.open_event(
+        "conf", pipeline.commands.envelope(AdoptRules(rules), actor=Actor.SYSTEM)
+    )
+    foreign = pipeline.commands.register(event, letters(6_000))
+    pipeline.write(encode_command(foreign))
+    await pipeline.wait_until_decided()
     expected = Refusal.MALFORMED if rules == NEWEST_RULES else Refusal.QUARANTINED
-    assert (await site.refusal_of(foreign.id))[1] is expected
-    await site.goes_on()
+    assert (await pipeline.refusal_of(foreign.id))[1] is expected
+    await pipeline.assert_still_processing()
 
 
-async def test_empty_records_and_invalid_headers_do_not_block_the_partition(site: Site):
-    event = await site.opened("conf")
-    site.write(None, b"", b"\xff" * 200_000)
+async def test_empty_records_and_invalid_headers_do_not_block_the_partition(pipeline: Pipeline):
+    event = await pipeline.open_event("conf")
+    pipeline.write(None, b"", b"\xff" * 200_000)
     for headers in (
         [("traceparent", b"\xff\x00" * 10), ("reply-to", b"\xff\x00")],
         [("traceparent", "x" * (MESSAGE_MAX_BYTES - 700)), ("reply-to", "0." + "x" * 99)],
     ):
-        site.write(encode_command(site.commands.register(event)), headers=headers)
-    await site.goes_on()
+        pipeline.write(encode_command(pipeline.commands.register(event)), headers=headers)
+    await pipeline.assert_still_processing()
 
 
-async def test_kafka_transaction_does_not_block_the_partition(site: Site):
+async def test_kafka_transaction_does_not_block_the_partition(pipeline: Pipeline):
     """A transaction ends with a control record that consumers never receive, which leaves a gap in the
     offsets.
     """
-    transactional = {"transactional.id": site.settings.topic_prefix}
-    site.write(b"committed", **transactional).commit_transaction(30)
-    await site.decided()
-    site.write(b"aborted", **transactional).abort_transaction(30)
-    await site.goes_on()
-    assert (await site.ledger.head(0)).next_offset == 7
+    transactional = {"transactional.id": pipeline.settings.topic_prefix}
+    pipeline.write(b"committed", **transactional).commit_transaction(30)
+    await pipeline.wait_until_decided()
+    pipeline.write(b"aborted", **transactional).abort_transaction(30)
+    await pipeline.assert_still_processing()
+    assert (await pipeline.ledger.head(0)).next_offset == 7
 
 
-async def test_last_published_fact_is_found_behind_a_foreign_transaction(site: Site):
+async def test_last_published_fact_is_found_behind_a_foreign_transaction(pipeline: Pipeline):
     """A new owner looks for the last published fact, but the topic's last offset is a control record."""
-    await site.opened("conf")
-    transactional = {"transactional.id": site.settings.topic_prefix}
-    site.write(b"foreign", topic=site.settings.facts, **transactional).commit_transaction(30)
-    head = await site.decided()
-    assert await site.service.feed.last_seq(0) == head.next_seq - 1
+    await pipeline.open_event("conf")
+    transactional = {"transactional.id": pipeline.settings.topic_prefix}
+    pipeline.write(b"foreign", topic=pipeline.settings.facts, **transactional).commit_transaction(30)
+    head = await pipeline.wait_until_decided()
+    assert await pipeline.service.feed.last_seq(0) == head.next_seq - 1

@@ -15,8 +15,8 @@ from confluent_kafka.admin import AdminClient
 
 from tests.support.conformance.feed_examples import Listener, fact, reply, take
 from tests.support.conformance.log_examples import records, values
-from tests.support.conformance.on_kafka import kafka_replies, prepared, settings_for
-from tests.support.kafka.mock_brokers import end_for_good
+from tests.support.conformance.on_kafka import create_test_topics, kafka_replies, settings_for
+from tests.support.kafka.mock_brokers import inject_fatal_error
 from veltrix.adapters.kafka import (
     KafkaFeed,
     KafkaLog,
@@ -38,7 +38,7 @@ from veltrix.ports.log import Record
 @pytest.fixture
 async def settings(kafka_broker: str, tmp_path: Path) -> KafkaSettings:
     """Settings with prepared topics that are unique to the test."""
-    return await prepared(tmp_path, kafka_broker)
+    return await create_test_topics(tmp_path, kafka_broker)
 
 
 @pytest.fixture
@@ -172,13 +172,13 @@ async def test_reading_a_deleted_offset_reports_the_available_range(
         await log.read(0, 2, 10, 0)
 
 
-def consumers() -> int:
+def count_consumer_threads() -> int:
     return sum(thread.name == "kafka-consumer" for thread in threading.enumerate())
 
 
 async def test_sequential_reads_use_prefetched_records_and_one_thread(log: KafkaLog):
     await asyncio.gather(*(log.append(index % 2, record) for index, record in enumerate(records(400))))
-    before = consumers()
+    before = count_consumer_threads()
     reader = log._reading(0)
     assigned: list[int] = []
     assign = reader._assign
@@ -194,7 +194,7 @@ async def test_sequential_reads_use_prefetched_records_and_one_thread(log: Kafka
             assert [record.offset for record in fetched] == list(range(offset, offset + 10))
         assert [record.offset for record in await log.read(partition, 190, 5, 0)] == list(range(190, 195))
     assert assigned == [0, 1]
-    assert consumers() <= before + 1
+    assert count_consumer_threads() <= before + 1
 
 
 async def test_prefetching_pauses_for_a_slow_reader_without_losing_records(
@@ -242,7 +242,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     for _ in range(3):
         await asyncio.sleep(0)  # let them go out
     assert appender._lanes[0].under_way
-    end_for_good(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
+    inject_fatal_error(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
     results = await asyncio.gather(*appends, return_exceptions=True)
     assert all(
         not isinstance(result, BaseException) or isinstance(result, OutcomeUnknown) for result in results
@@ -280,7 +280,7 @@ async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
         listener = Listener()
         replies.listen(listener)
         replies.send(replies.address, [reply(1)])
-        assert await listener.has(1) == [reply(1)]
+        assert await listener.wait_for(1) == [reply(1)]
     finally:
         await feed.close()
         await replies.close()
@@ -336,9 +336,9 @@ async def test_replies_to_the_previous_holder_of_a_slot_are_ignored(kafka_broker
         later.listen(listener)
         sender.send(address, [reply(1)])
         sender.send(later.address, [reply(2)])
-        assert await listener.has(1) == [reply(2)]
+        assert await listener.wait_for(1) == [reply(2)]
         sender.send(later.address, [reply(3)])
-        assert await listener.has(2) == [reply(2), reply(3)]
+        assert await listener.wait_for(2) == [reply(2), reply(3)]
     finally:
         await sender.close()
         await later.close()
@@ -374,7 +374,7 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
             fetched = await log.read(0, turn - 1, 10, 10)
             assert [record.value for record in fetched] == [b"%d" % turn]
             assert [published.seq for published in (await take(facts, 1))[0].facts] == [turn]
-            assert await listener.has(turn) == [reply(number) for number in range(1, turn + 1)]
+            assert await listener.wait_for(turn) == [reply(number) for number in range(1, turn + 1)]
             renewed.clear()
             disconnected = True
             while len(renewed) < 3:  # noqa: ASYNC110 - filled by the consumer threads

@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from tests.support.conformance.on_kafka import prepared
+from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.engines import Running, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.lab.cluster import kafka
@@ -94,7 +94,7 @@ class Broker:
             self._running = self._stack.enter_context(running(self.start, self.log))
         return self._running
 
-    def begin(self) -> None:
+    def launch_and_wait(self) -> None:
         self.launch().wait_until(self.answers, "Kafka")
 
     def kill(self) -> None:
@@ -170,11 +170,11 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
 @pytest.fixture
 def own_broker(module_broker: Broker) -> Broker:
     """The shared broker, restarted if necessary."""
-    module_broker.begin()
+    module_broker.launch_and_wait()
     return module_broker
 
 
-async def _all(log: KafkaLog, count: int) -> list[bytes]:
+async def _read_values(log: KafkaLog, count: int) -> list[bytes]:
     """Return at least `count` values from offset 0, retrying while the log is unavailable."""
     fetched: list[bytes] = []
     while len(fetched) < count:
@@ -187,7 +187,7 @@ async def _all(log: KafkaLog, count: int) -> list[bytes]:
 
 async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tmp_path: Path):
     """Acknowledged records keep their offsets and order, without gaps, and a reader resumes where it was."""
-    settings = await prepared(tmp_path, own_broker.address(), delivery_timeout_s=120.0)
+    settings = await create_test_topics(tmp_path, own_broker.address(), delivery_timeout_s=120.0)
     log = await KafkaLog.open(settings)
     reader = await KafkaLog.open(settings, write=False)
     acknowledged: dict[int, bytes] = {}
@@ -230,7 +230,7 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
         for offsets in await asyncio.gather(*callers):
             assert offsets == sorted(offsets)
         _, end = await log.bounds(0)
-        values = await _all(log, end)
+        values = await _read_values(log, end)
         assert {offset: values[offset] for offset in acknowledged} == acknowledged
         assert len(values) == end == len(set(values)), "records must not be duplicated"
         async with asyncio.timeout(120):
@@ -247,23 +247,23 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
         await reader.close()
 
 
-class Told(Metrics):
+class WaitableMetrics(Metrics):
     """Metrics that let a test wait for new Kafka client statistics."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.more = asyncio.Event()
+        self.updated = asyncio.Event()
 
     def kafka_client(self, client: str, figures: ClientFigures) -> None:
         super().kafka_client(client, figures)
-        self.more.set()
+        self.updated.set()
 
-    async def until_up_is(self, wanted: str) -> None:
+    async def wait_for_broker_up(self, wanted: str) -> None:
         """Wait until `veltrix_kafka_broker_up` has the wanted value for all clients."""
         values: set[str] = set()
         while values != {wanted}:
-            self.more.clear()
-            await self.more.wait()
+            self.updated.clear()
+            await self.updated.wait()
             page = self.page()[0].decode()
             values = set(re.findall(r"^veltrix_kafka_broker_up{.*} (.*)$", page, re.MULTILINE))
 
@@ -272,8 +272,8 @@ class Told(Metrics):
 async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_reads(
     own_broker: Broker, tmp_path: Path
 ):
-    metrics = Told()
-    settings = replace(await prepared(tmp_path, own_broker.address()), meters=metrics)
+    metrics = WaitableMetrics()
+    settings = replace(await create_test_topics(tmp_path, own_broker.address()), meters=metrics)
     log = await KafkaLog.open(settings)
 
     async def read_forever() -> None:
@@ -282,27 +282,27 @@ async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_read
                 await log.read(0, 1, 10, 0.1)
             await asyncio.sleep(0)
 
-    await until_taken(log, b"first")
+    await append_with_retry(log, b"first")
     await log.read(0, 0, 10, 1)
     reading = asyncio.create_task(read_forever())
     try:
         async with asyncio.timeout(240):
-            await metrics.until_up_is("1.0")
+            await metrics.wait_for_broker_up("1.0")
             await log.check()
             await asyncio.to_thread(own_broker.kill)
             with pytest.raises(Unavailable) as dead:
                 await log.check()
             assert "Unknown partition" not in str(dead.value)
-            await metrics.until_up_is("0.0")
+            await metrics.wait_for_broker_up("0.0")
             await asyncio.to_thread(own_broker.launch().wait_until, own_broker.answers, "Kafka")
-            await metrics.until_up_is("1.0")
+            await metrics.wait_for_broker_up("1.0")
     finally:
         reading.cancel()
         await asyncio.gather(reading, return_exceptions=True)
         await log.close()
 
 
-async def until_taken(log: KafkaLog, value: bytes) -> Appended:
+async def append_with_retry(log: KafkaLog, value: bytes) -> Appended:
     """Append a value, retrying because a producer's first record may time out."""
     while True:
         try:
@@ -316,10 +316,10 @@ async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_br
 
     Records that were still queued raise `Unavailable` and never reach the log.
     """
-    settings = await prepared(tmp_path, own_broker.address(), delivery_timeout_s=1.0)
+    settings = await create_test_topics(tmp_path, own_broker.address(), delivery_timeout_s=1.0)
     log = await KafkaLog.open(settings)
     try:
-        before = await until_taken(log, b"before")
+        before = await append_with_retry(log, b"before")
         assert len(await log.read(0, before.offset, 10, 0)) == 1
         own_broker.signal(signal.SIGSTOP)
         try:
@@ -335,8 +335,8 @@ async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_br
                 await log.bounds(1)
         finally:
             own_broker.signal(signal.SIGCONT)
-        last = await until_taken(log, b"after")
-        values = await _all(log, last.offset + 1)
+        last = await append_with_retry(log, b"after")
+        values = await _read_values(log, last.offset + 1)
         assert (values[0], values[-1]) == (b"before", b"after")
         assert b"left" not in values
         assert values.count(b"under way") <= 1
@@ -353,10 +353,10 @@ async def trusted(own_broker: Broker, tmp_path: Path) -> AsyncIterator[KafkaSett
     )
     for future in admin.alter_user_scram_credentials([user]).values():
         await asyncio.wrap_future(future)
-    yield await prepared(tmp_path, own_broker.address())
+    yield await create_test_topics(tmp_path, own_broker.address())
 
 
-async def opened(settings: KafkaSettings) -> KafkaLog:
+async def open_with_retry(settings: KafkaSettings) -> KafkaLog:
     """Open the log, retrying because the TLS handshake may time out on a busy machine."""
     while True:
         try:
@@ -365,10 +365,10 @@ async def opened(settings: KafkaSettings) -> KafkaLog:
             await asyncio.sleep(0)
 
 
-async def carries(settings: KafkaSettings) -> bool:
+async def can_round_trip(settings: KafkaSettings) -> bool:
     """Return whether a record can be appended and read back."""
     async with asyncio.timeout(120):
-        log = await opened(settings)
+        log = await open_with_retry(settings)
     try:
         appended = await log.append(0, Record(b"secret"))
         fetched = await log.read(0, appended.offset, 1, 5)
@@ -383,11 +383,11 @@ async def test_log_works_with_client_certificate_scram_and_plain_over_tls(
     files = own_broker.directory
     common: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
     certificate: dict[str, Any] = {"certificate_file": files / "client.pem", "key_file": files / "client.key"}
-    assert await carries(KafkaSettings((own_broker.address("TLS"),), "tls", **common, **certificate))
+    assert await can_round_trip(KafkaSettings((own_broker.address("TLS"),), "tls", **common, **certificate))
     sasl = (own_broker.address("SASL"),)
     scram = KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "in secret", **common)
-    assert await carries(scram)
-    assert await carries(KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **common))
+    assert await can_round_trip(scram)
+    assert await can_round_trip(KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **common))
 
 
 async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
@@ -406,11 +406,11 @@ async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
     reasons = ("certificate", "invalid credentials", "certificate verify")
     async with asyncio.timeout(120):
         await asyncio.gather(
-            *(refused(settings, reason) for settings, reason in zip(wrong, reasons, strict=True))
+            *(wait_for_refusal(settings, reason) for settings, reason in zip(wrong, reasons, strict=True))
         )
 
 
-async def refused(settings: KafkaSettings, reason: str) -> None:
+async def wait_for_refusal(settings: KafkaSettings, reason: str) -> None:
     """Retry opening the log until it fails with `reason`. A busy machine may report a timeout first."""
     message = ""
     while reason not in message:

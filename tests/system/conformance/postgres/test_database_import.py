@@ -5,16 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.support.conformance.batches import LOG, rows
-from tests.support.conformance.delivery_examples import FREE, LEASE_MS, hook, mail, plan, result
+from tests.support.conformance.delivery_examples import AMPLE_LIMITS, LEASE_MS, hook, mail, plan, result
 from tests.support.conformance.on_postgres import (
-    emptied,
+    empty_tables,
     postgres_ledger,
     postgres_notices,
     postgres_outreach,
     settings_of,
 )
 from tests.support.conformance.settings_examples import ENDPOINT, secret, template
-from tests.support.conformance.ticketing_examples import conference, ticketing, with_guest
+from tests.support.conformance.ticketing_examples import conference, ticketing_gateway, with_guest
 from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.database_import import DatabaseImport
 from veltrix.adapters.postgres.roles import OWNER
@@ -43,7 +43,7 @@ async def _fill(directory: Path) -> None:
     await notification_settings.close()
     notices = await SqliteNotices.open(directory / "notices.db")
     await plan(notices, mail(1, expires_ms=9_000), hook(2, ordered=True), hook(3, ordered=True))
-    claimed = await notices.claim(1_000, 10, LEASE_MS, FREE)
+    claimed = await notices.claim(1_000, 10, LEASE_MS, AMPLE_LIMITS)
     await notices.finish(
         [result(claim, NoticeStatus.REFUSED, 1_100, None, Sent.REFUSED) for claim in claimed]
     )
@@ -57,7 +57,7 @@ async def test_notification_rows_are_imported_and_sequences_continue(
     tmp_path: Path, postgres_server: PostgresServer
 ):
     await _fill(tmp_path)
-    await emptied(postgres_server, tmp_path, "veltrix")
+    await empty_tables(postgres_server, tmp_path, "veltrix")
     dump = Dump(tmp_path)
     importer = await DatabaseImport.open(settings_of(postgres_server, OWNER), vault=False)
     tables = [name for name in dump.tables if name.startswith(("notification.", "outreach."))]
@@ -96,17 +96,17 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     tmp_path: Path, postgres_server: PostgresServer
 ):
     source = await SqliteLedger.open(tmp_path / "ledger.db")
-    commands = await ticketing(source)
+    commands = await ticketing_gateway(source)
     event = await commands.create(conference())
     await commands.decide(with_guest(commands, event, "anna", "gina"))
-    await commands.decide(commands.ask(AdoptRules(NEWEST_RULES)))
+    await commands.decide(commands.envelope(AdoptRules(NEWEST_RULES)))
     theatre = await commands.create(conference(slug="theatre", hall="[main]\nA: 1-3"))
     await commands.decide(commands.register(theatre))
     assert await source.taken_spots(theatre)
     before, matches = await rows(source), await source.registrations(Filter(event, guest="gina"), -1, 10)
     assert len(matches) == 1
     await source.close()
-    await emptied(postgres_server, tmp_path, "veltrix")
+    await empty_tables(postgres_server, tmp_path, "veltrix")
     dump = Dump(tmp_path)
     importer = await DatabaseImport.open(settings_of(postgres_server, OWNER), vault=False)
     for table in (name for name in dump.tables if name.startswith("ledger.")):

@@ -17,7 +17,7 @@ import pytest
 
 from tests.support.api.changes import ROOMY, ChangeReader, assert_complete, sell_while_reading
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
-from tests.support.conformance.on_postgres import OwnLedger, opened_server, settings_of
+from tests.support.conformance.on_postgres import ClosingLedger, open_pool, settings_of
 from tests.support.conformance.own_postgres import pgbouncer
 from tests.support.conformance.postgres_faults import (
     Proxy,
@@ -30,7 +30,7 @@ from tests.support.conformance.postgres_faults import (
     without_standby,
 )
 from tests.support.engines import PostgresServer, directory_for, free_port, running
-from tests.support.house import House, QuickLog, a_house, quick
+from tests.support.platform import Platform, QuickLog, quick, running_platform
 from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
 from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
@@ -43,42 +43,42 @@ from veltrix.ops.cluster_files.postgres import PostgresNode
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 
-LATER = Term(1, 2)
+LATER_TERM = Term(1, 2)
 # Long timeouts tolerate a busy machine. Short ones are for tests that wait for a timeout.
-PATIENT: dict[str, Any] = {"statement_timeout_s": 4.0, "lock_timeout_s": 2.0, "connect_timeout_s": 20.0}
-QUICK: dict[str, Any] = {"statement_timeout_s": 1.0, "lock_timeout_s": 0.5}
+LONG_TIMEOUTS: dict[str, Any] = {"statement_timeout_s": 4.0, "lock_timeout_s": 2.0, "connect_timeout_s": 20.0}
+SHORT_TIMEOUTS: dict[str, Any] = {"statement_timeout_s": 1.0, "lock_timeout_s": 0.5}
 
 
 @pytest.fixture
 async def server(postgres_server: PostgresServer, tmp_path: Path) -> PostgresServer:
     """A server whose ledger is empty."""
-    await (await opened_server(tmp_path, postgres_server, PROCESSING)).close()
+    await (await open_pool(tmp_path, postgres_server, PROCESSING)).close()
     return postgres_server
 
 
 @pytest.fixture
-async def ledger(server: PostgresServer) -> AsyncIterator[OwnLedger]:
+async def ledger(server: PostgresServer) -> AsyncIterator[ClosingLedger]:
     """A ledger opened with the processing role."""
-    opened = await owner_of(server)
+    opened = await open_ledger(server)
     yield opened
     await opened.close()
 
 
 @pytest.fixture
-async def successor(server: PostgresServer) -> AsyncIterator[OwnLedger]:
+async def successor(server: PostgresServer) -> AsyncIterator[ClosingLedger]:
     """A second ledger that stands for another processing process."""
-    opened = await owner_of(server)
+    opened = await open_ledger(server)
     yield opened
     await opened.close()
 
 
-async def owner_of(server: PostgresServer, **changes: Any) -> OwnLedger:
+async def open_ledger(server: PostgresServer, **changes: Any) -> ClosingLedger:
     """Open a ledger with its own connection pool, as a separate process would."""
-    settings = replace(settings_of(server, PROCESSING), **PATIENT)
-    return OwnLedger(await Postgres.open(replace(settings, **changes)))
+    settings = replace(settings_of(server, PROCESSING), **LONG_TIMEOUTS)
+    return ClosingLedger(await Postgres.open(replace(settings, **changes)))
 
 
-async def batch(commands: CommandGateway, size: int = 3) -> tuple[str, Changes]:
+async def prepare_batch(commands: CommandGateway, size: int = 3) -> tuple[str, Changes]:
     """Create an event, and return it with a decided but uncommitted batch of registrations."""
     event = await commands.create()
     return event, await commands.prepare(*(commands.register(event) for _ in range(size)))
@@ -97,7 +97,7 @@ async def end_sessions(admin: Any, ledger: PostgresLedger) -> None:
     )
 
 
-class Stuck:
+class StuckTransaction:
     """An owner's transaction that keeps the partition's row locked, like a COMMIT waiting for a standby."""
 
     def __init__(self, ledger: PostgresLedger) -> None:
@@ -110,81 +110,81 @@ class Stuck:
         self._held.set()
         await connection.execute("SELECT pg_sleep(60)")
 
-    async def held(self) -> None:
+    async def wait_until_locked(self) -> None:
         await self._held.wait()
 
     @property
-    def over(self) -> bool:
+    def is_done(self) -> bool:
         return self._task.done()
 
-    async def ended(self) -> BaseException | None:
+    async def wait_for_error(self) -> BaseException | None:
         """Wait for the transaction to end, and return its exception, if any."""
         (result,) = await asyncio.gather(self._task, return_exceptions=True)
         return result if isinstance(result, BaseException) else None
 
 
 async def test_takeover_terminates_a_stuck_owner_and_rolls_back_its_work(
-    ledger: OwnLedger, successor: OwnLedger
+    ledger: ClosingLedger, successor: ClosingLedger
 ):
     commands = await gateway(ledger)
-    _, late = await batch(commands)
-    stuck = Stuck(ledger)
-    await stuck.held()
-    head = await successor.take_over(0, LATER, "you", LOG)
-    assert (head.term, head.relayed_seq, head.next_offset) == (LATER, 0, late.old_offset)
-    assert isinstance(await stuck.ended(), OutcomeUnknown)
+    _, late = await prepare_batch(commands)
+    stuck = StuckTransaction(ledger)
+    await stuck.wait_until_locked()
+    head = await successor.take_over(0, LATER_TERM, "you", LOG)
+    assert (head.term, head.relayed_seq, head.next_offset) == (LATER_TERM, 0, late.old_offset)
+    assert isinstance(await stuck.wait_for_error(), OutcomeUnknown)
     with pytest.raises(Fenced):
         await ledger.commit(late)
 
 
-async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: OwnLedger, engine_tools):
+async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: ClosingLedger, engine_tools):
     """The process id that a pooler tells its client is not the server's."""
     await gateway(ledger)
     with pgbouncer(engine_tools, server) as pooler:
-        successor = OwnLedger(await Postgres.open(settings_of(pooler, PROCESSING)))
-        stuck = Stuck(ledger)
-        await stuck.held()
-        assert (await successor.take_over(0, LATER, "you", LOG)).term == LATER
-        assert isinstance(await stuck.ended(), OutcomeUnknown)
+        successor = ClosingLedger(await Postgres.open(settings_of(pooler, PROCESSING)))
+        stuck = StuckTransaction(ledger)
+        await stuck.wait_until_locked()
+        assert (await successor.take_over(0, LATER_TERM, "you", LOG)).term == LATER_TERM
+        assert isinstance(await stuck.wait_for_error(), OutcomeUnknown)
         await successor.close()
 
 
 async def test_takeover_with_an_older_term_times_out_and_spares_the_owner(
-    server: PostgresServer, ledger: OwnLedger, successor: OwnLedger
+    server: PostgresServer, ledger: ClosingLedger, successor: ClosingLedger
 ):
-    await gateway(successor, term=LATER, owner="you")
-    stuck = Stuck(successor)
-    await stuck.held()
+    await gateway(successor, term=LATER_TERM, owner="you")
+    stuck = StuckTransaction(successor)
+    await stuck.wait_until_locked()
     with pytest.raises(Unavailable):
         await ledger.take_over(0, TERM, "me", LOG)
-    assert not stuck.over
+    assert not stuck.is_done
     async with superuser(server) as admin:
         await end_sessions(admin, successor)
-    await stuck.ended()
+    await stuck.wait_for_error()
 
 
 async def test_takeover_does_not_terminate_a_session_that_is_not_the_owner(
-    server: PostgresServer, ledger: OwnLedger
+    server: PostgresServer, ledger: ClosingLedger
 ):
     await gateway(ledger)
     async with superuser(server) as admin:
         await admin.execute("BEGIN; SELECT FROM ledger.partitions FOR UPDATE")
         with pytest.raises(Unavailable):
-            await ledger.take_over(0, LATER, "me", LOG)
+            await ledger.take_over(0, LATER_TERM, "me", LOG)
         await admin.execute("ROLLBACK")
-    await ledger.take_over(0, LATER, "me", LOG)
+    await ledger.take_over(0, LATER_TERM, "me", LOG)
 
 
 async def test_takeover_shows_that_a_commit_with_a_lost_response_succeeded(server: PostgresServer):
     async with Proxy(server) as proxy:
-        ledger = await owner_of(server, hosts=(f"127.0.0.1:{proxy.port}",))
+        ledger = await open_ledger(server, hosts=(f"127.0.0.1:{proxy.port}",))
         commands = await gateway(ledger)
-        _, changes = await batch(commands)
-        proxy.lose_answers = True
+        _, changes = await prepare_batch(commands)
+        proxy.drop_responses = True
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
         assert proxy.lost.is_set()
-        proxy.lose_answers = False
+        proxy.drop_responses = False
         head = await commands.take_over()
         assert (head.next_offset, head.last_hash) == (changes.new_offset, changes.last_hash)
         with pytest.raises(Fenced):
@@ -195,13 +195,13 @@ async def test_takeover_shows_that_a_commit_with_a_lost_response_succeeded(serve
 
 async def test_takeover_shows_that_a_commit_with_a_lost_request_did_not_happen(server: PostgresServer):
     async with Proxy(server) as proxy:
-        ledger = await owner_of(server, hosts=(f"127.0.0.1:{proxy.port}",))
+        ledger = await open_ledger(server, hosts=(f"127.0.0.1:{proxy.port}",))
         commands = await gateway(ledger)
-        event, changes = await batch(commands)
-        proxy.lose_questions = True
+        event, changes = await prepare_batch(commands)
+        proxy.drop_requests = True
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
-        proxy.lose_questions = False
+        proxy.drop_requests = False
         assert (await commands.take_over()).next_offset == changes.old_offset
         await ledger.commit(changes)
         view = await ledger.event(event)
@@ -210,9 +210,9 @@ async def test_takeover_shows_that_a_commit_with_a_lost_request_did_not_happen(s
 
 
 async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_standby(server: PostgresServer):
-    ledger = await owner_of(server, statement_timeout_s=30.0)
+    ledger = await open_ledger(server, statement_timeout_s=30.0)
     commands = await gateway(ledger)
-    _, changes = await batch(commands)
+    _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
         await until(lambda: waiting_commits(admin))
@@ -231,9 +231,9 @@ async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_sta
 
 
 async def test_timed_out_commit_keeps_waiting_on_the_server_and_stays_invisible(server: PostgresServer):
-    ledger = await owner_of(server, **QUICK)
+    ledger = await open_ledger(server, **SHORT_TIMEOUTS)
     commands = await gateway(ledger)
-    _, changes = await batch(commands)
+    _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
@@ -246,9 +246,9 @@ async def test_timed_out_commit_keeps_waiting_on_the_server_and_stays_invisible(
 
 async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(server: PostgresServer):
     """If the wait for the standby is cancelled, PostgreSQL reports success with a warning."""
-    ledger = await owner_of(server, statement_timeout_s=30.0)
+    ledger = await open_ledger(server, statement_timeout_s=30.0)
     commands = await gateway(ledger)
-    _, changes = await batch(commands)
+    _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
         (waiting,) = await until(lambda: waiting_commits(admin))
@@ -259,7 +259,7 @@ async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(serve
 
 
 async def test_primary_without_its_standbys_serves_reads_but_fails_the_barrier(server: PostgresServer):
-    ledger = await owner_of(server, **QUICK)
+    ledger = await open_ledger(server, **SHORT_TIMEOUTS)
     async with without_standby(server):
         assert await ledger.head(0) is None
         with pytest.raises(Unavailable, match="still the primary"):
@@ -294,15 +294,15 @@ async def test_primary_is_found_quickly_among_hanging_and_refusing_hosts(server:
     async with hung_host() as hung:
         primary = f"{server.host}:{server.port}"
         for hosts in ((hung, closed_port(), primary), (primary, hung), (hung, hung, primary)):
-            ledger = await owner_of(server, hosts=hosts)
+            ledger = await open_ledger(server, hosts=hosts)
             started_s = time.monotonic()
             assert await ledger.head(0) is None
-            assert time.monotonic() - started_s < PATIENT["connect_timeout_s"] / 2
+            assert time.monotonic() - started_s < LONG_TIMEOUTS["connect_timeout_s"] / 2
             assert connections_of(ledger).primary == primary
             await ledger.close()
 
 
-class Meters:
+class RecordingMeters:
     """A fake that records the pool's connection and call metrics."""
 
     def __init__(self) -> None:
@@ -325,7 +325,7 @@ class Meters:
 
 
 async def test_missing_primary_raises_unavailable_naming_each_host(server: PostgresServer):
-    meters = Meters()
+    meters = RecordingMeters()
     async with hung_host() as hung:
         closed = closed_port()
         settings = replace(settings_of(server, PROCESSING), hosts=(hung, closed), connect_timeout_s=0.3)
@@ -340,9 +340,9 @@ async def test_missing_primary_raises_unavailable_naming_each_host(server: Postg
 
 
 async def test_pool_limits_its_connections_and_reports_timings(server: PostgresServer):
-    meters = Meters()
+    meters = RecordingMeters()
     postgres = await Postgres.open(
-        replace(settings_of(server, PROCESSING), pool_max=3, **PATIENT), meters=meters
+        replace(settings_of(server, PROCESSING), pool_max=3, **LONG_TIMEOUTS), meters=meters
     )
     query = "SELECT count(*), pg_sleep(0.05) FROM pg_stat_activity WHERE application_name = $1"
     counts = await asyncio.gather(
@@ -358,7 +358,9 @@ async def test_pool_limits_its_connections_and_reports_timings(server: PostgresS
 
 
 async def test_exhausted_pool_raises_unavailable(server: PostgresServer):
-    settings = replace(settings_of(server, PROCESSING), pool_max=1, **PATIENT | {"statement_timeout_s": 0.1})
+    settings = replace(
+        settings_of(server, PROCESSING), pool_max=1, **LONG_TIMEOUTS | {"statement_timeout_s": 0.1}
+    )
     postgres = await Postgres.open(settings)
     async with postgres.snapshot():
         with pytest.raises(Unavailable, match="in use"):
@@ -367,7 +369,9 @@ async def test_exhausted_pool_raises_unavailable(server: PostgresServer):
     await postgres.close()
 
 
-async def test_connections_terminated_by_the_server_are_replaced(server: PostgresServer, ledger: OwnLedger):
+async def test_connections_terminated_by_the_server_are_replaced(
+    server: PostgresServer, ledger: ClosingLedger
+):
     commands = await gateway(ledger)
     async with superuser(server) as admin:
         await end_sessions(admin, ledger)
@@ -379,7 +383,7 @@ async def test_connections_terminated_by_the_server_are_replaced(server: Postgre
             return False
 
     await until(can_read)
-    await batch(commands)
+    await prepare_batch(commands)
 
 
 @pytest.fixture
@@ -402,11 +406,11 @@ async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[
         start = account.run(start_command(engine_tools, node, {"fsync": "off"}))
         with running(start, directory / "log", signal.SIGQUIT):
             copied = PostgresServer(node.host, node.port, server.superuser)
-            await until(lambda: _answers(copied))
+            await until(lambda: _accepts_connections(copied))
             yield copied
 
 
-async def _answers(server: PostgresServer) -> bool:
+async def _accepts_connections(server: PostgresServer) -> bool:
     try:
         async with superuser(server):
             return True
@@ -419,11 +423,11 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
 ):
     old, new = (f"{node.host}:{node.port}" for node in (server, standby))
     async with AsyncExitStack() as cleanup:
-        standby_ledger = await owner_of(standby)
+        standby_ledger = await open_ledger(standby)
         cleanup.push_async_callback(standby_ledger.close)
         with pytest.raises(Unavailable, match="not the primary"):
             await standby_ledger.head(0)
-        ledger = await owner_of(server, hosts=(new, old))
+        ledger = await open_ledger(server, hosts=(new, old))
         cleanup.push_async_callback(ledger.close)
         await gateway(ledger)
         assert connections_of(ledger).primary == old
@@ -446,16 +450,16 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
 
 
 @asynccontextmanager
-async def _house_on(server: PostgresServer, **shared: Any) -> AsyncIterator[House]:
+async def _platform_on(server: PostgresServer, **shared: Any) -> AsyncIterator[Platform]:
     """The services with their ledger and documents on this server, each under its own role."""
-    ledger, postgres = await owner_of(server), await Postgres.open(settings_of(server, REGISTRATION))
+    ledger, postgres = await open_ledger(server), await Postgres.open(settings_of(server, REGISTRATION))
     stores = {"ledger": ledger, "documents": SqlDocuments(PostgresTables(postgres))}
     try:
         settings = quick(wait_default_s=60.0)
-        async with a_house(
+        async with running_platform(
             settings, wrap_ledger=lambda _: PostgresLedger(postgres), **stores, **shared
-        ) as house:
-            yield house
+        ) as platform:
+            yield platform
     finally:
         await ledger.close()
         await postgres.close()
@@ -466,19 +470,23 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
 ):
     """The reader's cursor is even ahead of the new primary, which decides the last orders again."""
     reader, shared = ChangeReader(), {"log": QuickLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()}
-    async with _house_on(server, **shared) as house, superuser(server) as old, superuser(standby) as new:
-        events = [await house.open_event(**ROOMY) for _ in range(4)]
-        await sell_while_reading(house, reader, events, range(12))
+    async with (
+        _platform_on(server, **shared) as platform,
+        superuser(server) as old,
+        superuser(standby) as new,
+    ):
+        events = [await platform.open_event(**ROOMY) for _ in range(4)]
+        await sell_while_reading(platform, reader, events, range(12))
         written = await old.fetchval("SELECT pg_current_wal_insert_lsn()")
         await old.execute("SELECT pg_switch_wal()")
         await until(lambda: new.fetchval("SELECT pg_last_wal_replay_lsn() >= $1", written))
         assert await new.fetchval("SELECT pg_promote()")
         for event in events:
-            await house.register(event)
-        await assert_complete(house, reader, 12)
-    async with _house_on(standby, **shared) as house:
-        await sell_while_reading(house, reader, events, range(12, 24))
-        await assert_complete(house, reader, 24)
+            await platform.register(event)
+        await assert_complete(platform, reader, 12)
+    async with _platform_on(standby, **shared) as platform:
+        await sell_while_reading(platform, reader, events, range(12, 24))
+        await assert_complete(platform, reader, 24)
 
 
 async def test_a_page_of_an_organizers_facts_reads_as_much_in_ten_times_the_data(server: PostgresServer):
@@ -503,7 +511,7 @@ async def test_a_page_of_an_organizers_facts_reads_as_much_in_ten_times_the_data
     assert blocks[1] <= 1.5 * blocks[0]
 
 
-async def _reads(ledger: OwnLedger) -> bool:
+async def _can_read(ledger: ClosingLedger) -> bool:
     try:
         return await ledger.head(0) is None
     except Unavailable:
@@ -511,16 +519,16 @@ async def _reads(ledger: OwnLedger) -> bool:
 
 
 async def test_ledger_works_without_permission_to_read_the_system_identifier(
-    server: PostgresServer, ledger: OwnLedger
+    server: PostgresServer, ledger: ClosingLedger
 ):
-    assert await _reads(ledger)
+    assert await _can_read(ledger)
     async with superuser(server) as admin:
         await admin.execute("REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC")
         try:
-            later = await owner_of(server)
+            later = await open_ledger(server)
             assert await later.head(0) is None
             await later.close()
             await end_sessions(admin, ledger)
-            await until(lambda: _reads(ledger))
+            await until(lambda: _can_read(ledger))
         finally:
             await admin.execute("GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC")

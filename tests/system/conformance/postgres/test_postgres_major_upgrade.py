@@ -52,7 +52,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
         pool = await Postgres.open(PostgresSettings((old.address,), user=SUPERUSER, database="postgres"))
         try:
             with running(start_old, directory / "old.log", signal.SIGINT):
-                connection = await until(lambda: connected(port))
+                connection = await until(lambda: try_connect(port))
                 assert await connection.fetchval("SELECT pg_promote()")
                 await until(is_reachable)
                 connection.terminate()
@@ -67,7 +67,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
             with running(start_new, directory / "new.log", signal.SIGINT):
                 await until(is_reachable)
             with running(start_old, directory / "again.log", signal.SIGINT):
-                (await until(lambda: connected(port))).terminate()
+                (await until(lambda: try_connect(port))).terminate()
                 try:
                     await pool.check()
                 except Unavailable as error:
@@ -78,7 +78,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
             await pool.close()
 
 
-async def connected(port: int) -> asyncpg.Connection | None:
+async def try_connect(port: int) -> asyncpg.Connection | None:
     """Return a connection, or None if the server is not ready."""
     try:
         return await asyncpg.connect(host="127.0.0.1", port=port, user=SUPERUSER, database="postgres")

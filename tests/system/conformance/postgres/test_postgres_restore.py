@@ -31,7 +31,7 @@ async def server(engine_tools: Tools) -> AsyncIterator[PostgresServer]:
         yield server
 
 
-async def prepared(settings: PostgresSettings) -> list[str]:
+async def prepare_databases(settings: PostgresSettings) -> list[str]:
     """Create roles and migrate, like `veltrix cluster prepare`, and return the steps taken."""
     steps = await create_roles(settings)
     for database, vault in DATABASES.items():
@@ -75,7 +75,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         finally:
             await processing.close()
 
-    await prepared(settings)
+    await prepare_databases(settings)
     await take_over(TERM)
     before = await catalogues()
     for database in DATABASES:
@@ -91,9 +91,9 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
             await run_tool(
                 "pg_restore", *options, f"--dbname={database}", str(tmp_path / database), fails=new_server
             )
-        assert await prepared(settings) != []
+        assert await prepare_databases(settings) != []
         assert await catalogues() == before, (options, new_server)
-        assert await prepared(settings) == []
+        assert await prepare_databases(settings) == []
         await take_over(Term(1, TERM.revision + number + 1))
         schema = await examine_schema(replace(settings, user=PROCESSING), vault=False)
         assert (schema.steps, schema.constraints) == ((), ())

@@ -16,10 +16,10 @@ from tests.support.conformance.notice_examples import LEASE_MS, notice, result
 from tests.support.conformance.on_postgres import (
     PLATFORM,
     VAULT,
-    OwnLedger,
-    emptied,
+    ClosingLedger,
+    empty_tables,
     execute,
-    opened_server,
+    open_pool,
     prepare,
     settings_of,
 )
@@ -64,8 +64,8 @@ print(*asyncio.run(migrate(settings, vault=False)))
 @pytest.fixture
 async def server(postgres_server: PostgresServer, tmp_path: Path) -> PostgresServer:
     """A server that is prepared, with empty tables."""
-    await emptied(postgres_server, tmp_path, PLATFORM)
-    await emptied(postgres_server, tmp_path, VAULT)
+    await empty_tables(postgres_server, tmp_path, PLATFORM)
+    await empty_tables(postgres_server, tmp_path, VAULT)
     return postgres_server
 
 
@@ -211,20 +211,20 @@ async def test_role_is_denied_statements_that_its_service_does_not_need(
 
 async def test_each_role_has_the_privileges_that_its_service_needs(server: PostgresServer, tmp_path: Path):
     pools = {
-        (role, database): await opened_server(tmp_path, server, role, database)
+        (role, database): await open_pool(tmp_path, server, role, database)
         for role, database in (
             *((role, PLATFORM) for role in (REGISTRATION, PROCESSING, NOTIFICATION, AUDIT)),
             *((role, VAULT) for role in (REGISTRATION, PROCESSING, NOTIFICATION)),
         )
     }
     try:
-        commands = await gateway(OwnLedger(pools[PROCESSING, PLATFORM]))
-        registered = await commands.registered(await commands.create())
+        commands = await gateway(ClosingLedger(pools[PROCESSING, PLATFORM]))
+        registered = await commands.create_registration(await commands.create())
         for role in (REGISTRATION, NOTIFICATION, AUDIT):
             ledger = PostgresLedger(pools[role, PLATFORM])
             assert await ledger.registration(registered.id) == registered
             await ledger.barrier()
-            assert await rows(OwnLedger(pools[role, PLATFORM])) == await rows(commands.ledger)
+            assert await rows(ClosingLedger(pools[role, PLATFORM])) == await rows(commands.ledger)
         access = SqlAccess(PostgresTables(pools[REGISTRATION, PLATFORM]))
         await access.add(ApiKey("a", "o", frozenset(), "h", 1))
         assert (await PostgresNotices(pools[NOTIFICATION, PLATFORM]).position(0)) == 0
@@ -263,9 +263,9 @@ DEFECTS = {
 async def test_constraints_reject_overselling_and_duplicates_even_from_a_superuser(
     server: PostgresServer, tmp_path: Path, constraint: str
 ):
-    ledger = OwnLedger(await opened_server(tmp_path, server, PROCESSING))
+    ledger = ClosingLedger(await open_pool(tmp_path, server, PROCESSING))
     commands = await gateway(ledger)
-    await commands.registered(await commands.create())
+    await commands.create_registration(await commands.create())
     await ledger.close()
     async with superuser(server) as admin:
         await admin.execute("UPDATE ledger.registrations SET exclusive = 1")
@@ -277,7 +277,7 @@ async def test_constraints_reject_overselling_and_duplicates_even_from_a_superus
 async def test_status_counters_match_the_rows_after_concurrent_dispatch(
     server: PostgresServer, tmp_path: Path
 ):
-    stores = [PostgresNotices(await opened_server(tmp_path, server, NOTIFICATION)) for _ in range(3)]
+    stores = [PostgresNotices(await open_pool(tmp_path, server, NOTIFICATION)) for _ in range(3)]
     statuses = list(NoticeStatus)
 
     async def dispatch(number: int, store: PostgresNotices) -> None:
@@ -308,7 +308,7 @@ SELECT id FROM notification.claim(100, 4, 1000, '', '', '', '{}', '{}', '{}', '{
 
 
 async def test_claim_skips_notices_locked_by_another_dispatcher(server: PostgresServer, tmp_path: Path):
-    postgres = await opened_server(tmp_path, server, NOTIFICATION)
+    postgres = await open_pool(tmp_path, server, NOTIFICATION)
     store = PostgresNotices(postgres)
     await store.record(0, 0, 1, Planned([notice(1, f"person-{number}") for number in range(10)]))
     async with superuser(server) as admin, admin.transaction():
@@ -321,7 +321,7 @@ async def test_claim_skips_notices_locked_by_another_dispatcher(server: Postgres
 
 async def test_scrubbing_leaves_no_byte_of_a_destroyed_key(server: PostgresServer, tmp_path: Path):
     """A destroyed key's bytes may stay on a page for a while; after `scrub` the table's file has none."""
-    postgres = await opened_server(tmp_path, server, OWNER, VAULT)
+    postgres = await open_pool(tmp_path, server, OWNER, VAULT)
     vault = PostgresVault(postgres)
     keys = dict(await vault.reserve(500))
     destroyed_ids = list(keys)[::2]
@@ -344,7 +344,7 @@ async def test_scrubbing_leaves_no_byte_of_a_destroyed_key(server: PostgresServe
 
 async def test_registration_destroys_only_keys_that_it_reserved(server: PostgresServer, tmp_path: Path):
     """The registration role can neither delete another process's keys nor rewrite the table."""
-    postgres = await opened_server(tmp_path, server, REGISTRATION, VAULT)
+    postgres = await open_pool(tmp_path, server, REGISTRATION, VAULT)
     own_vault, other_vault = PostgresVault(postgres), PostgresVault(postgres)
     used, *unused = dict(await own_vault.reserve(2) + await own_vault.reserve(2))
     (foreign,) = dict(await other_vault.reserve(1))

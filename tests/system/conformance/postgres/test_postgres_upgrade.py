@@ -30,7 +30,7 @@ EVENT = "evt_01a292e2bbc000034b4c8b79e86ba7e7"
 
 # Functions (with parameter counts) that 0.1.0 calls. Its processes keep running while the database is
 # upgraded, so a function leaves this list only when no release calls it any more.
-CALLED = {
+RELEASED_FUNCTIONS = {
     ("ledger", "commit_batch", 22),
     ("ledger", "end_previous", 5),
     ("ledger", "rebind", 8),
@@ -139,9 +139,9 @@ async def test_functions_that_the_last_release_calls_stay(
     """Processes of version 0.1.0 find their functions before and after the upgrade."""
     query = "SELECT pronamespace::regnamespace::text, proname, pronargs FROM pg_proc"
     async with superuser(postgres_server, old.database) as admin:
-        assert {tuple(row) for row in await admin.fetch(query)} >= CALLED
+        assert {tuple(row) for row in await admin.fetch(query)} >= RELEASED_FUNCTIONS
         await migrate(old, vault=False)
-        assert {tuple(row) for row in await admin.fetch(query)} >= CALLED
+        assert {tuple(row) for row in await admin.fetch(query)} >= RELEASED_FUNCTIONS
 
 
 async def test_service_roles_can_see_pending_migrations(old: PostgresSettings, kind: str):

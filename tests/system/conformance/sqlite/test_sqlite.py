@@ -17,7 +17,7 @@ from veltrix.ports.errors import Mismatch
 DEADLINE_S = 20.0
 
 
-def _holder(directory: Path) -> subprocess.Popen[str]:
+def _start_lock_holder(directory: Path) -> subprocess.Popen[str]:
     program = (
         "import sys\nfrom veltrix.adapters.sqlite import DataDirectoryLock\n"
         "DataDirectoryLock(sys.argv[1]).acquire()\nprint('held', flush=True)\nsys.stdin.read()\n"
@@ -36,7 +36,7 @@ def _holder(directory: Path) -> subprocess.Popen[str]:
 def test_directory_lock_is_released_when_its_process_dies(
     tmp_path: Path, end: Callable[[subprocess.Popen[str]], None]
 ):
-    with _holder(tmp_path) as holder:
+    with _start_lock_holder(tmp_path) as holder:
         assert holder.stdout is not None
         assert holder.stdout.readline() == "held\n"
         with pytest.raises(Mismatch, match=str(holder.pid)):

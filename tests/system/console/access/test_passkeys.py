@@ -5,16 +5,16 @@ from __future__ import annotations
 import json
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import running_console
 from tests.support.console.passkeys import send
-from tests.support.house import quick
+from tests.support.platform import quick
 from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 from veltrix.texts import texts
 
 ACCOUNT = texts("en", "console")["account"]
-CAPTURED = """new Promise((done) => {
+CAPTURE_CREDENTIAL = """new Promise((done) => {
   const form = document.querySelector("[data-passkey=get]");
   form.submit = () => done(form.elements.credential.value);
   form.requestSubmit();
@@ -25,12 +25,12 @@ CAPTURED = """new Promise((done) => {
 async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
     """A credential works only once, and not with an altered signature."""
     with browser(tmp_path) as tab:
-        async with a_console() as (house, sign_ins, _), served(house) as address:
+        async with running_console() as (platform, sign_ins, _), served(platform) as address:
             url = address.replace("127.0.0.1", "localhost")  # WebAuthn rejects IP addresses
-            house.service.reconfigure(quick(base_url=url))
+            platform.service.reconfigure(quick(base_url=url))
             member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada", "ada@example.org"))
             await sign_ins.members.save(member)
-            await tab.look(width=1280, dark=False, language="en")
+            await tab.emulate(width=1280, dark=False, language="en")
             await tab.plug_in_authenticator()
             await tab.open(f"{url}/console/sign-in/{await sign_ins.link(member.id)}")
             await tab.follow("Sign in")
@@ -45,25 +45,25 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             await tab.follow("Save")
             assert "Old <laptop>" in await tab.run("document.querySelector('main').innerText")
             await tab.follow("Sign out")
-            credential = await tab.run(CAPTURED)
+            credential = await tab.run(CAPTURE_CREDENTIAL)
             forged = json.loads(credential)
             forged["response"]["signature"] = forged["response"]["signature"][:-4] + "AAAA"
-            assert (await send(house, json.dumps(forged))).status_code == 400
-            assert (await send(house, credential)).status_code == 400, "the challenge is already used"
-            credential = await tab.run(CAPTURED)
-            assert (await send(house, credential)).url.path == "/console"
-            assert (await send(house, credential)).status_code == 400
+            assert (await send(platform, json.dumps(forged))).status_code == 400
+            assert (await send(platform, credential)).status_code == 400, "the challenge is already used"
+            credential = await tab.run(CAPTURE_CREDENTIAL)
+            assert (await send(platform, credential)).url.path == "/console"
+            assert (await send(platform, credential)).status_code == 400
             await tab.open(f"{url}/console/sign-in")
             await tab.follow(texts("en", "console")["sign_in"]["passkey"])
             assert await tab.run("location.pathname") == "/console"
             await tab.open(f"{url}/console/account")
             await tab.click("More: Old <laptop>")
             await tab.follow(ACCOUNT["remove"])
-            assert (await send(house, await asked_again(tab, url))).status_code == 400
+            assert (await send(platform, await capture_credential(tab, url))).status_code == 400
             assert tab.errors == []
 
 
-async def asked_again(tab, url):
+async def capture_credential(tab, url):
     """Return the credential that the browser offers on the sign-in page."""
     await tab.open(f"{url}/console/sign-in")
-    return await tab.run(CAPTURED)
+    return await tab.run(CAPTURE_CREDENTIAL)

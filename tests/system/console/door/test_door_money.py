@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
-from tests.support.console.door_page import registered, result_of, scan, seen
-from tests.support.console.door_payments import MANY, payment_of
-from tests.support.console.in_browser import look
-from tests.support.house import EVENT, person
+from tests.support.console.browsing import running_console
+from tests.support.console.door_page import register_tickets, result_of, scan, wait_on_page
+from tests.support.console.door_payments import TWENTY_SEATS, payment_of
+from tests.support.console.in_browser import check_page
+from tests.support.platform import EVENT, person
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.date_changes import registration
 from tests.support.serving import served
@@ -26,30 +26,32 @@ def tab(tmp_path_factory):
         yield started
 
 
-async def opened(tab, house, url, event):
+async def open_check_in(tab, platform, url, event):
     """Open the check-in page as a helper."""
-    helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
-    await tab.look(width=320, dark=False, language="en")
+    helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
+    await tab.emulate(width=320, dark=False, language="en")
     await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
     await tab.fill({"Your name": "Tom"})
     await tab.follow("Start")
-    await seen(tab, "document.querySelector('[data-door]').dataset.kept")
+    await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
 
 
-async def searched(tab, name):
+async def search_guest(tab, name):
     await tab.run("document.querySelector('[data-part=input]').value = ''")
     await tab.run("document.querySelector('[data-part=input]').focus()")
     await tab.type(name)
-    await seen(tab, f"document.querySelector('[data-part=found]').innerText.includes('{name}')")
+    await wait_on_page(tab, f"document.querySelector('[data-part=found]').innerText.includes('{name}')")
 
 
 async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **MANY)
-        (ada,) = await registered(house, event, "Ada", payment="at_door")
-        held = [(await house.register(event, person(name, payment="transfer"))).json()["registration"]["id"]
-                for name in ("Eve", "Bob")]  # fmt: skip
-        await opened(tab, house, url, event)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
+        (ada,) = await register_tickets(platform, event, "Ada", payment="at_door")
+        held = [
+            (await platform.register(event, person(name, payment="transfer"))).json()["registration"]["id"]
+            for name in ("Eve", "Bob")
+        ]
+        await open_check_in(tab, platform, url, event)
         _, message = await scan(tab, ada)
         await tab.click("Paid in cash: €25.00")
         kind, message = await result_of(tab, message)
@@ -62,7 +64,7 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
         for name, offline in (("Eve", False), ("Bob", True)):
             await tab.offline(offline)
             await tab.click("Next")
-            await searched(tab, name)
+            await search_guest(tab, name)
             await tab.click("To pay: €25.00")
             _, message = await result_of(tab, message)
             assert await tab.off_screen() == []
@@ -71,25 +73,27 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
             assert (kind, "Welcome" in message, name in message) == ("yes", True, True)
             assert "Paid in cash: €25.00" in message
         await tab.offline(False)
-        await seen(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
+        await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
         for registration_id in held:
-            assert await payment_of(house, registration_id) == ("confirmed", 2500, 0)
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+            assert await payment_of(platform, registration_id) == ("confirmed", 2500, 0)
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
 async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        events = await open_dates(house, [3, 3, 3], categories=EVENT["categories"], payment={"at_door": True})
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        events = await open_dates(
+            platform, [3, 3, 3], categories=EVENT["categories"], payment={"at_door": True}
+        )
         links = {}
         for name in ("Ada", "Bob"):
-            dates = (await book(house, booking(events, name, payment="at_door"))).json()["dates"]
+            dates = (await book(platform, booking(events, name, payment="at_door"))).json()["dates"]
             links[name] = [date["link"] for date in dates]
-        await opened(tab, house, url, events[0])
+        await open_check_in(tab, platform, url, events[0])
         message = ""
         for name, offline in (("Ada", False), ("Bob", True)):
             await tab.offline(offline)
-            await searched(tab, name)
+            await search_guest(tab, name)
             await tab.click("To pay: €25.00")
             _, message = await result_of(tab, message)
             await tab.click("Cash for all dates: €75.00")
@@ -102,27 +106,27 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
                 await tab.click("Cash for all dates: €75.00")
                 _, message = await result_of(tab, message)
                 await tab.click("Next")
-                await searched(tab, name)
+                await search_guest(tab, name)
                 await tab.click("Undo cash payment of €75.00 for all dates")
                 _, message = await result_of(tab, message)
                 await tab.click("Yes, undo it")
                 _, message = await result_of(tab, message)
             await tab.click("Next")
         await tab.offline(False)
-        await seen(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
+        await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
         for name, paid in (("Ada", 0), ("Bob", 2500)):
             for link in links[name]:
-                payment = await payment_of(house, (await registration(house, link))["id"])
+                payment = await payment_of(platform, (await registration(platform, link))["id"])
                 assert payment == ("confirmed", paid, 2500 - paid)
 
 
 async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(payment={"at_door": True}, **MANY)
-        response = await house.register(event, person("Ada", 2, payment="at_door"))
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
+        response = await platform.register(event, person("Ada", 2, payment="at_door"))
         registration = response.json()["registration"]["id"]
-        await opened(tab, house, url, event)
-        await searched(tab, "Ada")
+        await open_check_in(tab, platform, url, event)
+        await search_guest(tab, "Ada")
         await tab.click("To pay: €50.00 for 2 tickets")
         _, message = await result_of(tab)
         await tab.click("Paid in cash: €50.00")
@@ -132,7 +136,7 @@ async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmat
         kind, message = await result_of(tab, message)
         assert (kind, "Welcome" in message) == ("yes", True)
         await tab.click("Next")
-        await searched(tab, "Ada")
+        await search_guest(tab, "Ada")
         await tab.click("Undo cash payment of €50.00")
         kind, message = await result_of(tab, message)
         assert (kind, "Was this recorded by mistake?" in message) == ("look", True)
@@ -140,47 +144,51 @@ async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmat
         await tab.click("Yes, undo it")
         kind, message = await result_of(tab, message)
         assert "To pay: €50.00 for 2 tickets" in message and "Checked in at" in message
-        assert await payment_of(house, registration) == ("confirmed", 0, 5000)
+        assert await payment_of(platform, registration) == ("confirmed", 0, 5000)
 
 
 async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        await house.adopted()
-        event = await house.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **MANY)
-        held = (await house.register(event, person("Eve", payment="transfer"))).json()["registration"]["id"]
-        await opened(tab, house, url, event)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        await platform.adopted()
+        event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
+        held = (await platform.register(event, person("Eve", payment="transfer"))).json()["registration"][
+            "id"
+        ]
+        await open_check_in(tab, platform, url, event)
         await tab.follow("Box office")
         for _ in range(2):
             await tab.run("document.querySelector('[data-step=\"1\"]').click()")
-        await seen(tab, "document.querySelector('.total').innerText.includes('€50')")
+        await wait_on_page(tab, "document.querySelector('.total').innerText.includes('€50')")
         await tab.run("document.querySelector('[name=check_in]').checked = true")
         await tab.follow("Cash")
-        await seen(tab, "document.body.innerText.includes('€50 in cash · Checked in')")
+        await wait_on_page(tab, "document.body.innerText.includes('€50 in cash · Checked in')")
         await tab.follow("Next sale")  # the helper notices the mistake only now
         await tab.follow("Previous sale")
         await tab.click("Undo this sale")
         assert await tab.off_screen() == []
         await tab.follow("Cancel the tickets")
         await tab.follow("Check-in")
-        await seen(tab, "document.querySelector('[data-door]').dataset.ready")
-        await searched(tab, "Eve")
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.ready")
+        await search_guest(tab, "Eve")
         await tab.click("To pay: €25.00")
         _, message = await result_of(tab)
         await tab.click("Paid in cash: €25.00")
         _, message = await result_of(tab, message)
         await tab.click("Undo")
-        await seen(tab, "document.querySelector('[data-part=title]').textContent === 'Payment undone'")
-        assert (await payment_of(house, held))[1:] == (0, 2500)
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        await wait_on_page(
+            tab, "document.querySelector('[data-part=title]').textContent === 'Payment undone'"
+        )
+        assert (await payment_of(platform, held))[1:] == (0, 2500)
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["checked_in_at"] for row in rows for seat in row["seats"]] == [None] * 3
         assert sum(row["payment"]["paid_minor"] for row in rows) == 0
 
 
 async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
     monday = {"key": "monday", "title": "Monday", "categories": ["std"]}
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(payment={"at_door": True}, check_in_lists=[monday])
-        await opened(tab, house, url, event)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(payment={"at_door": True}, check_in_lists=[monday])
+        await open_check_in(tab, platform, url, event)
         await tab.follow("Box office")
         offered = await tab.run("document.querySelector('form').innerText")
         assert ("Standard" in offered, "VIP" in offered) == (True, False)
@@ -188,26 +196,29 @@ async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
 
 async def test_ticket_of_another_event_shows_no_guest_name(tab):
     """The foreign ticket may have the same number as a ticket of this event."""
-    async with a_console() as (house, _, _b), served(house) as url:
-        event, other = await house.open_event(**MANY), await house.open_event(title="Elsewhere", **MANY)
-        await registered(house, event, "Ada")
-        (foreign,) = await registered(house, other, "Eve")
-        await opened(tab, house, url, event)
-        await searched(tab, "Ada")
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event, other = (
+            await platform.open_event(**TWENTY_SEATS),
+            await platform.open_event(title="Elsewhere", **TWENTY_SEATS),
+        )
+        await register_tickets(platform, event, "Ada")
+        (foreign,) = await register_tickets(platform, other, "Eve")
+        await open_check_in(tab, platform, url, event)
+        await search_guest(tab, "Ada")
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         _, message = await scan(tab, foreign)
         assert ("Elsewhere" in message, "Ada" in message) == (True, False)
 
 
 async def test_amount_due_says_how_many_tickets_it_covers(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(payment={"at_door": True}, **MANY)
-        response = await house.register(event, person("Ada", 2, payment="at_door"))
-        await opened(tab, house, url, event)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
+        response = await platform.register(event, person("Ada", 2, payment="at_door"))
+        await open_check_in(tab, platform, url, event)
         _, message = await scan(tab, response.json()["registration"]["seats"][0]["ticket"])
         assert "To pay: €50.00 for 2 tickets" in message
         await tab.click("Next")
-        await searched(tab, "Ada")
+        await search_guest(tab, "Ada")
         await tab.click("To pay: €50.00 for 2 tickets")
         _, message = await result_of(tab, message)
         assert "To pay: €50.00 for 2 tickets" in message
@@ -217,46 +228,51 @@ async def test_amount_due_says_how_many_tickets_it_covers(tab):
 async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
     long, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, _b), served(house) as url:
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
+    async with (
+        running_console(payment_providers={"stripe": provider}) as (platform, _, _b),
+        served(platform) as url,
+    ):
+        await platform.adopted()
+        await platform.organizer.put(
+            "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
+        )
         price = {"amount_minor": limits.PRICE_MAX_MINOR, "currency": "EUR"}
-        event = await house.open_event(
+        event = await platform.open_event(
             title=long,
             payment={"online": {}, "at_door": True},
             check_in_lists=[{"key": "day", "title": title}],
             categories=[{"key": "std", "title": title, "price": price}],
-            **MANY,
+            **TWENTY_SEATS,
         )
         body = person(payment="at_door") | {"contact": {"name": long, "email": "ada@example.org"}}
-        code = (await house.register(event, body)).json()["registration"]["seats"][0]["ticket"]
-        await opened(tab, house, url, event)
+        code = (await platform.register(event, body)).json()["registration"]["seats"][0]["ticket"]
+        await open_check_in(tab, platform, url, event)
         tab.errors.clear()
-        await searched(tab, "WWW")
-        await look(tab)
+        await search_guest(tab, "WWW")
+        await check_page(tab)
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         await scan(tab, code)
-        await look(tab)
+        await check_page(tab)
         await tab.click("Pay by phone")
-        await seen(tab, "document.querySelector('.money img')?.complete")
-        await look(tab)
+        await wait_on_page(tab, "document.querySelector('.money img')?.complete")
+        await check_page(tab)
         await tab.click("Next")
         await tab.click("Practise first")
-        await look(tab)
+        await check_page(tab)
         await tab.click("End practice")
         await tab.follow("Box office")
-        await look(tab)
+        await check_page(tab)
 
 
 async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
+    async with running_console() as (platform, _, _b), served(platform) as url:
         late = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
-        event = await house.open_event(payment={"at_door": True}, check_in_lists=late, **MANY)
-        (ada,) = await registered(house, event, "Ada")
-        await opened(tab, house, url, event)
+        event = await platform.open_event(payment={"at_door": True}, check_in_lists=late, **TWENTY_SEATS)
+        (ada,) = await register_tickets(platform, event, "Ada")
+        await open_check_in(tab, platform, url, event)
         await tab.click("Practise first")
         await tab.leave("location.reload()")
-        await seen(tab, "document.querySelector('[data-door]').dataset.ready")
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.ready")
         _, message = await scan(tab, ada)
         assert ("Practice" in message, "Welcome, payment due" in message) == (True, True)
         await tab.click("Paid in cash: €25.00")
@@ -266,36 +282,36 @@ async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(ta
         await tab.click("Next")
         await tab.click("End practice")
         assert await tab.run("document.querySelector('[data-part=count]').textContent") == "0 of 1 are here"
-        (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (row["seats"][0]["checked_in_at"], row["payment"]["paid_minor"]) == (None, 0)
 
 
 async def test_guests_with_the_same_name_are_shown_with_masked_addresses(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(**MANY)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(**TWENTY_SEATS)
         for address in ("mia.schmidt", "mia87"):
             body = person("Mia Schmidt")
             body["contact"]["email"] = f"{address}@example.org"
-            assert (await house.register(event, body)).status_code == 201
-        await registered(house, event, "Mona")
-        await opened(tab, house, url, event)
-        await searched(tab, "Mia")
+            assert (await platform.register(event, body)).status_code == 201
+        await register_tickets(platform, event, "Mona")
+        await open_check_in(tab, platform, url, event)
+        await search_guest(tab, "Mia")
         shown = "document.querySelector('[data-part=found]').innerText"
         for hint in ("mia…t@example.org", "mia…7@example.org"):
-            await seen(tab, f"{shown}.includes('{hint}')")
-        await searched(tab, "Mona")
+            await wait_on_page(tab, f"{shown}.includes('{hint}')")
+        await search_guest(tab, "Mona")
         assert "@" not in await tab.run(shown)
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         await tab.type("mia87@")
         await tab.press("Enter")  # before the server has answered
-        await seen(tab, f"{shown}.includes('Mia Schmidt')")
+        await wait_on_page(tab, f"{shown}.includes('Mia Schmidt')")
 
 
 async def test_interrupted_response_falls_back_to_offline_check_in(tab):
-    async with a_console() as (house, _, _b), served(house) as url:
-        event = await house.open_event(**MANY)
-        (ada,) = await registered(house, event, "Ada")
-        await opened(tab, house, url, event)
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        event = await platform.open_event(**TWENTY_SEATS)
+        (ada,) = await register_tickets(platform, event, "Ada")
+        await open_check_in(tab, platform, url, event)
         await tab.run("""(() => {
           const real = fetch;
           window.fetch = (url, options) => {
@@ -311,8 +327,8 @@ async def test_interrupted_response_falls_back_to_offline_check_in(tab):
 
 async def test_tap_starts_or_resumes_the_audio_context(tab):
     """iPhones play no sound before a tap, and suspend audio after a phone call."""
-    async with a_console() as (house, _, _b), served(house) as url:
-        await opened(tab, house, url, await house.open_event())
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        await open_check_in(tab, platform, url, await platform.open_event())
         await tab.run("""(() => {
           window.AudioContext = class extends AudioContext {
             constructor() {
@@ -322,17 +338,17 @@ async def test_tap_starts_or_resumes_the_audio_context(tab):
           };
         })()""")
         await tab.click("Practise first")
-        await seen(tab, "window.heard?.state === 'running'")
+        await wait_on_page(tab, "window.heard?.state === 'running'")
         await tab.run("window.heard.suspend()")
         await tab.click("End practice")
-        await seen(tab, "window.heard.state === 'running'")
+        await wait_on_page(tab, "window.heard.state === 'running'")
 
 
 async def test_camera_can_be_switched_lit_and_stopped_and_the_choice_is_remembered(tab):
     video = "document.querySelector('video').srcObject"
     label = f"{video}?.getVideoTracks()[0].label"
-    async with a_console() as (house, _, _b), served(house) as url:
-        await opened(tab, house, url, await house.open_event())
+    async with running_console() as (platform, _, _b), served(platform) as url:
+        await open_check_in(tab, platform, url, await platform.open_event())
         tab.errors.clear()
         await tab.run("""(() => {
           const { prototype } = MediaStreamTrack;
@@ -340,18 +356,18 @@ async def test_camera_can_be_switched_lit_and_stopped_and_the_choice_is_remember
           prototype.applyConstraints = async (wanted) => { window.lit = wanted.advanced[0].torch; };
         })()""")
         await tab.click("Scan with the camera")
-        await seen(tab, f"{label} === 'fake_device_0'")
+        await wait_on_page(tab, f"{label} === 'fake_device_0'")
         assert not await tab.run("document.querySelector('[data-part=light]').checkVisibility()")
         await tab.click("Switch camera")
-        await seen(tab, f"{label} === 'fake_device_1'")
-        await seen(tab, "document.querySelector('[data-part=light]').checkVisibility()")
+        await wait_on_page(tab, f"{label} === 'fake_device_1'")
+        await wait_on_page(tab, "document.querySelector('[data-part=light]').checkVisibility()")
         await tab.click("Light")
-        await seen(tab, "document.querySelector('[aria-pressed=true]')")
+        await wait_on_page(tab, "document.querySelector('[aria-pressed=true]')")
         assert await tab.run("window.lit") is True
         assert await tab.off_screen() == []
         await tab.click("Stop the camera")
-        await seen(tab, f"{video} === null")
+        await wait_on_page(tab, f"{video} === null")
         await tab.click("Scan with the camera")
-        await seen(tab, f"{label} === 'fake_device_1'")
+        await wait_on_page(tab, f"{label} === 'fake_device_1'")
         await tab.click("Stop the camera")
         assert tab.errors == []

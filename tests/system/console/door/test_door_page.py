@@ -11,20 +11,20 @@ import pytest
 import segno
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
-from tests.support.console.camera import film
-from tests.support.console.door import a_phone
-from tests.support.console.door_page import registered, result_of, scan, seen
-from tests.support.console.in_browser import look
-from tests.support.console.photos import drawn
-from tests.support.house import person
+from tests.support.console.browsing import running_console
+from tests.support.console.camera import write_video
+from tests.support.console.door import sign_in_phone
+from tests.support.console.door_page import register_tickets, result_of, scan, wait_on_page
+from tests.support.console.in_browser import check_page
+from tests.support.console.photos import render_code
 from tests.support.names import EXAMPLES
+from tests.support.platform import person
 from tests.support.serving import served
 from veltrix.domain.credentials import ticket_url
 from veltrix.formatting.formats import amount
 from veltrix.texts import texts
 
-KEPT = """new Promise((resolve) => {
+COUNT_STORED_ENTRIES = """new Promise((resolve) => {
   indexedDB.open("door-EVENT").onsuccess = ({ target: { result } }) => {
     const counts = ["state", "queue"].map((name) => result.transaction(name).objectStore(name).count());
     counts[1].transaction.oncomplete = () => resolve(counts.map((item) => item.result));
@@ -40,7 +40,7 @@ def tab(tmp_path_factory):
         yield started
 
 
-DECIDES = """(async () => {
+DECIDE_OFFLINE = """(async () => {
   const { TicketList } = await import("/console/assets/door_list.js");
   const list = new TicketList();
   list.put(PAGE);
@@ -55,8 +55,8 @@ async def search_and_sell(tab, labels, message):
     for text in ("grace@exam", "gra"):  # the address is not on the phone
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         await tab.type(text)
-        await seen(tab, f"document.body.innerText.includes({json.dumps(check_in_all)})")
-    await look(tab)
+        await wait_on_page(tab, f"document.body.innerText.includes({json.dumps(check_in_all)})")
+    await check_page(tab)
     await tab.click(check_in_all)
     kind, message = await result_of(tab, message)
     assert (kind, "Grace" in message, "75" in message) == ("look", True, True)
@@ -65,23 +65,23 @@ async def search_and_sell(tab, labels, message):
     assert labels["doors"]["undone"] in message
     await tab.click(labels["doors"]["next"])
     await tab.follow(labels["doors"]["sell"])
-    await look(tab)
+    await check_page(tab)
     await tab.run("document.querySelector('[data-step=\"1\"]').click()")
     await tab.run("document.querySelector('[name=check_in]').checked = true")
     await tab.follow(labels["box_office"]["pay"]["at_door"])
     assert labels["box_office"]["checked_in"] in await tab.run("document.body.innerText")
     await tab.follow(labels["door"]["title"])
-    await seen(tab, "document.querySelector('[data-door]').dataset.kept")
+    await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
     return message
 
 
-async def lock_out(tab, house, url, event, link):
+async def lock_out(tab, platform, url, event, link):
     """Revoke the helper link, and assert that the phone deletes its data when the page is next opened."""
     await tab.open("about:blank")
-    await house.organizer.delete(f"/v1/events/{event}/doors/{link}")
+    await platform.organizer.delete(f"/v1/events/{event}/doors/{link}")
     await tab.open(f"{url}/door/{event}")
-    await seen(tab, "document.body.dataset.forgotten")
-    assert await tab.run(KEPT.replace("EVENT", event)) == [0, 0]
+    await wait_on_page(tab, "document.body.dataset.forgotten")
+    assert await tab.run(COUNT_STORED_ENTRIES.replace("EVENT", event)) == [0, 0]
     tab.errors = [error for error in tab.errors if "403" not in error]
     assert [error for error in tab.errors if "ERR_INTERNET_DISCONNECTED" not in error] == []
     tab.errors.clear()
@@ -91,23 +91,23 @@ async def lock_out(tab, house, url, event, link):
 @pytest.mark.alike
 async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting(tab, width, dark, language):
     labels = texts(language, "console")
-    async with a_console() as (house, _, _browser), served(house) as url:
+    async with running_console() as (platform, _, _browser), served(platform) as url:
         pools = [{"key": "main", "capacity": 20}]
-        event = await house.open_event(pools=pools, payment={"at_door": True})
-        ada, eve, bob = await registered(house, event, "Ada", "Eve", "Bob")
-        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
-        await tab.look(width=width, dark=dark, language=language)
+        event = await platform.open_event(pools=pools, payment={"at_door": True})
+        ada, eve, bob = await register_tickets(platform, event, "Ada", "Eve", "Bob")
+        helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
+        await tab.emulate(width=width, dark=dark, language=language)
         await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
-        await look(tab)
+        await check_page(tab)
         await tab.fill({labels["door"]["your_name"]: "Tom"})
         await tab.follow(labels["door"]["join_button"])
-        await seen(tab, "document.querySelector('[data-door]').dataset.kept")
-        await look(tab)
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+        await check_page(tab)
         assert "Ada" not in await tab.run("document.body.innerText"), "no names before a search"
 
         kind, message = await scan(tab, ticket_url(url, event, ada))
         assert (kind, "Ada" in message, "25" in message) == ("look", True, True)
-        await look(tab)
+        await check_page(tab)
         kind, message = await scan(tab, ada, message)
         assert (kind, labels["doors"]["refused"]["used"]["title"] in message, "Tom" in message) == (
             "no",
@@ -117,7 +117,7 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         kind, message = await scan(tab, "HELLO", message)
         assert labels["doors"]["refused"]["unreadable"]["title"] in message
 
-        await registered(house, event, "Grace", seats=3)
+        await register_tickets(platform, event, "Grace", seats=3)
         message = await search_and_sell(tab, labels, message)
 
         await tab.offline(True)
@@ -127,16 +127,16 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         assert (kind, labels["doors"]["refused"]["used"]["title"] in message) == ("no", True)
         kind, message = await scan(tab, bob, message)
         await tab.open(f"{url}/door/{event}")  # the page opens without a network, too
-        await seen(tab, "/2/.test(document.querySelector('[data-part=state]').textContent)")
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        await wait_on_page(tab, "/2/.test(document.querySelector('[data-part=state]').textContent)")
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 2
         await tab.offline(False)
         online = json.dumps(labels["doors"]["online"])
-        await seen(tab, f"document.querySelector('[data-part=state]').textContent === {online}")
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        await wait_on_page(tab, f"document.querySelector('[data-part=state]').textContent === {online}")
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 4
-        assert (await house.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"] == []
-        await lock_out(tab, house, url, event, helper_link["id"])
+        assert (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"] == []
+        await lock_out(tab, platform, url, event, helper_link["id"])
 
 
 async def test_offline_check_in_decisions_match_the_server(tab):
@@ -146,22 +146,22 @@ async def test_offline_check_in_decisions_match_the_server(tab):
         {"key": "lounge", "categories": ["vip"], "times": 0},
         {"key": "bar", "times": 2},
     ]
-    async with a_console() as (house, _, browser_), served(house) as url:
-        event = await house.open_event(check_in_lists=lists, pools=[{"key": "main", "capacity": 9}])
+    async with running_console() as (platform, _, browser_), served(platform) as url:
+        event = await platform.open_event(check_in_lists=lists, pools=[{"key": "main", "capacity": 9}])
         codes = [
-            *await registered(house, event, "Ada"),
-            *await registered(house, event, "Eve", category="vip"),
+            *await register_tickets(platform, event, "Ada"),
+            *await register_tickets(platform, event, "Eve", category="vip"),
         ]
-        link = (await house.register(event, person("Bob"))).json()
+        link = (await platform.register(event, person("Bob"))).json()
         codes.append(link["registration"]["seats"][0]["ticket"])
-        await house.public.post(f"/v1/registrations/{link['link']}/cancel", json={})
-        phone, _ = await a_phone(house, browser_, event)
+        await platform.public.post(f"/v1/registrations/{link['link']}/cancel", json={})
+        phone, _ = await sign_in_phone(platform, browser_, event)
         server_lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
         await tab.open(f"{url}/console/sign-in")
         for number, (seat, code) in enumerate(list(enumerate(codes, 1)) * 3):
             for check_in_list in server_lists:
                 page = (await phone.get(f"/door/{event}/tickets")).text
-                script = DECIDES.replace("PAGE", page).replace("SEAT", str(seat))
+                script = DECIDE_OFFLINE.replace("PAGE", page).replace("SEAT", str(seat))
                 offline_result = await tab.run(script.replace("LIST", json.dumps(check_in_list)))
                 scan = {
                     "scan_id": f"{number}{check_in_list['key']}",
@@ -177,7 +177,7 @@ async def test_offline_check_in_decisions_match_the_server(tab):
                 )
 
 
-NAMED = """(async () => {
+FIND_NAME_MISMATCHES = """(async () => {
   const { folded, searchWords, sounding } = await import("/console/assets/names.js");
   const same = (name) => sounding(name).split(" ").sort().join(" ");
   const finds = ([name, text]) =>
@@ -190,7 +190,7 @@ NAMED = """(async () => {
 
 async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
     forms = {"one": "{count} one", "few": "{count} few", "many": "{count} many", "other": "{count}"}
-    async with a_console() as (house, _, _), served(house) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
         await tab.run("document.documentElement.lang = document.body.dataset.locale = 'pl'")
         await tab.run("""document.body.innerHTML = '<form id="form" data-settings="{}"></form>'""")
@@ -206,12 +206,12 @@ async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
 
 async def test_a_phone_shows_amounts_as_the_server_does(tab):
     """The phone uses the server's number of decimals, because browsers differ for some currencies."""
-    async with a_console() as (house, _, browser_), served(house) as url:
+    async with running_console() as (platform, _, browser_), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
         for currency in ("HUF", "RSD", "JPY", "KWD"):
             price = {"amount_minor": 1234500, "currency": currency}
-            event = await house.open_event(categories=[{"key": "std", "price": price}])
-            phone, _ = await a_phone(house, browser_, event)
+            event = await platform.open_event(categories=[{"key": "std", "price": price}])
+            phone, _ = await sign_in_phone(platform, browser_, event)
             settings = (await phone.get(f"/door/{event}/settings")).json()
             arguments = json.dumps([1234500, currency, settings["decimals"][currency], settings["language"]])
             module = "import('/console/assets/money.js')"
@@ -220,50 +220,52 @@ async def test_a_phone_shows_amounts_as_the_server_does(tab):
 
 
 async def test_a_phone_compares_names_as_the_server_does(tab):
-    async with a_console() as (house, _, _), served(house) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
-        assert await tab.run(NAMED.replace("EXAMPLES", json.dumps(EXAMPLES))) == [[], [], []]
+        assert await tab.run(FIND_NAME_MISMATCHES.replace("EXAMPLES", json.dumps(EXAMPLES))) == [[], [], []]
 
 
 async def test_camera_scans_check_tickets_in_online_and_offline(tmp_path):
-    async with a_console() as (house, _, _browser), served(house) as url:
-        event = await house.open_event()
-        codes = await registered(house, event, "Ada", "Eve")
-        pictures = [drawn(segno.make_qr(ticket_url(url, event, code), error="m")) for code in codes]
-        film(tmp_path / "film.y4m", pictures, 12)
+    async with running_console() as (platform, _, _browser), served(platform) as url:
+        event = await platform.open_event()
+        codes = await register_tickets(platform, event, "Ada", "Eve")
+        pictures = [render_code(segno.make_qr(ticket_url(url, event, code), error="m")) for code in codes]
+        write_video(tmp_path / "film.y4m", pictures, 12)
         options = (
             "--use-fake-ui-for-media-stream",
             "--use-fake-device-for-media-stream",
             f"--use-file-for-fake-video-capture={tmp_path / 'film.y4m'}",
         )
-        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+        helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
         with browser(tmp_path, *options) as phone:
-            await phone.look(width=390, dark=False, language="en")
+            await phone.emulate(width=390, dark=False, language="en")
             await phone.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
             await phone.fill({"Your name": "Tom"})
             await phone.follow("Start")
-            await seen(phone, "document.querySelector('[data-door]').dataset.kept")
+            await wait_on_page(phone, "document.querySelector('[data-door]').dataset.kept")
             await phone.click(texts("en", "console")["doors"]["camera"])
             _, first = await result_of(phone)
             await phone.offline(True)
             other = "Eve" if "Ada" in first else "Ada"
-            await seen(phone, f"document.querySelector('[data-part=result]').innerText.includes('{other}')")
+            await wait_on_page(
+                phone, f"document.querySelector('[data-part=result]').innerText.includes('{other}')"
+            )
             await phone.offline(False)
-            await seen(phone, "document.querySelector('[data-part=state]').textContent === 'Online'")
-        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+            await wait_on_page(phone, "document.querySelector('[data-part=state]').textContent === 'Online'")
+        rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
 async def test_used_ticket_shows_the_day_only_if_it_was_checked_in_on_an_earlier_day(tab):
-    async with a_console() as (house, _, _browser), served(house) as url:
-        event = await house.open_event()
-        (ada,) = await registered(house, event, "Ada")
-        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
-        await tab.look(width=390, dark=False, language="en")
+    async with running_console() as (platform, _, _browser), served(platform) as url:
+        event = await platform.open_event()
+        (ada,) = await register_tickets(platform, event, "Ada")
+        helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
+        await tab.emulate(width=390, dark=False, language="en")
         await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
-        await seen(tab, "document.querySelector('[data-door]').dataset.ready")
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.ready")
         _, message = await scan(tab, ada)
         _, message = await scan(tab, ada, message)
         assert "Checked in at " in message

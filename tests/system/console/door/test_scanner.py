@@ -13,14 +13,14 @@ import zxingcpp
 from PIL import Image
 
 from tests.support.browser import browser
-from tests.support.console.browsing import a_console
-from tests.support.console.camera import film
-from tests.support.console.photos import SIZE, drawn, photo
+from tests.support.console.browsing import running_console
+from tests.support.console.camera import write_video
+from tests.support.console.photos import SIZE, photo, render_code
 from tests.support.serving import served
 from veltrix.texts import texts
 
 PHOTOS = 60
-READ = """(async () => {
+DECODE_PICTURES = """(async () => {
   const { decode } = await import("/console/assets/qr.js");
   const canvas = document.createElement("canvas");
   const context = canvas.getContext("2d", { willReadFrequently: true });
@@ -34,7 +34,7 @@ READ = """(async () => {
   }
   return texts;
 })()"""
-FILM = """(async () => {
+SCAN_FROM_CAMERA = """(async () => {
   let asked = 0;
   window.BarcodeDetector = class {
     static getSupportedFormats = async () => ["qr_code"];
@@ -55,7 +55,7 @@ FILM = """(async () => {
   window.camera.stop();
   return [codes, video.srcObject];
 })()"""
-PROBLEM = """(async () => {
+GET_CAMERA_ERROR = """(async () => {
   const { startCamera } = await import("/console/assets/camera.js");
   const video = document.body.appendChild(document.createElement("video"));
   return new Promise((resolve) => startCamera(video, () => {}, resolve));
@@ -74,7 +74,7 @@ def tab(tmp_path_factory):
 async def read_by_browser(tab, pictures):
     """Return the text that our JavaScript decoder reads from each picture."""
     encoded = json.dumps([base64.b64encode(picture).decode() for picture in pictures])
-    return await tab.run(READ.replace("PICTURES", encoded))
+    return await tab.run(DECODE_PICTURES.replace("PICTURES", encoded))
 
 
 def png(picture):
@@ -96,7 +96,7 @@ async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
     for text, jpeg in photos:
         barcodes = zxingcpp.read_barcodes(Image.open(io.BytesIO(jpeg)), formats=zxingcpp.BarcodeFormat.QRCode)
         read_by_zxing += any(barcode.text == text for barcode in barcodes)
-    async with a_console() as (house, *_), served(house) as url:
+    async with running_console() as (platform, *_), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
         read = await read_by_browser(tab, [sample.jpeg for sample in photos])
         without_code = await read_by_browser(
@@ -133,10 +133,10 @@ async def test_decoder_reads_all_masks_levels_versions_and_encodings(tab):
     ):
         codes.append(segno.make(text, micro=False, **options))
         texts.append(text)
-    pictures = [png(drawn(code)) for code in codes]
+    pictures = [png(render_code(code)) for code in codes]
     large = Image.new("L", (3000, 2000), 200)
-    large.paste(drawn(codes[0]).resize((500, 500)), (2100, 300))
-    async with a_console() as (house, *_), served(house) as url:
+    large.paste(render_code(codes[0]).resize((500, 500)), (2100, 300))
+    async with running_console() as (platform, *_), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
         assert await read_by_browser(tab, [*pictures, png(large)]) == [*texts, texts[0]]
 
@@ -147,33 +147,33 @@ async def test_camera_reports_each_ticket_once_although_it_reappears(tmp_path):
     A stub succeeds once and then fails, which forces our own decoder.
     """
     tickets = [f"T1{letter * 23}" for letter in "AB"]
-    pictures = [drawn(segno.make_qr(ticket, error="m")) for ticket in tickets]
-    film(tmp_path / "film.y4m", pictures, 4)
+    pictures = [render_code(segno.make_qr(ticket, error="m")) for ticket in tickets]
+    write_video(tmp_path / "film.y4m", pictures, 4)
     options = (
         "--use-fake-ui-for-media-stream",
         "--use-fake-device-for-media-stream",
         f"--use-file-for-fake-video-capture={tmp_path / 'film.y4m'}",
     )
-    async with a_console() as (house, *_), served(house) as url:
+    async with running_console() as (platform, *_), served(platform) as url:
         with browser(tmp_path, *options) as tab:
             await tab.open(f"{url}/console/sign-in")
-            codes, source = await tab.run(FILM.replace("WANTED", "3"))
+            codes, source = await tab.run(SCAN_FROM_CAMERA.replace("WANTED", "3"))
     assert sorted(codes) == [*tickets, "read by the browser"]
     assert source is None
 
 
 @pytest.mark.parametrize(("host", "reason"), [("127.0.0.1", "missing"), ("door.test", "insecure")])
 async def test_missing_camera_and_missing_https_have_their_own_messages(tab, host, reason):
-    async with a_console() as (house, *_), served(house) as url:
+    async with running_console() as (platform, *_), served(platform) as url:
         await tab.open(f"{url.replace('127.0.0.1', host)}/console/sign-in")
-        assert await tab.run(PROBLEM) == reason
+        assert await tab.run(GET_CAMERA_ERROR) == reason
     assert reason in texts("en", "console")["doors"]["no_camera"]
 
 
 async def test_denied_camera_permission_points_to_the_browser_settings(tmp_path):
-    async with a_console() as (house, *_), served(house) as url:
+    async with running_console() as (platform, *_), served(platform) as url:
         with browser(tmp_path, "--use-fake-device-for-media-stream") as tab:
             await tab.deny("camera")
             await tab.open(f"{url}/console/sign-in")
-            assert await tab.run(PROBLEM) == "refused"
+            assert await tab.run(GET_CAMERA_ERROR) == "refused"
     assert "settings" in texts("en", "console")["doors"]["no_camera"]["refused"]

@@ -2,29 +2,29 @@
 
 from __future__ import annotations
 
-from tests.support.console.in_browser import a_site, look
-from tests.support.house import person
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.platform import person
 from veltrix.texts import texts
 
 
 async def test_organizer_declines_one_application_with_a_note_and_approves_another(tab):
     labels = texts("en", "console")
     words = labels["applications"]
-    async with a_site() as (house, url, link):
-        await tab.look(width=390, dark=False, language="en")
-        event = await house.open_event(needs_approval=True)
-        grace = (await house.register(event, person("Grace"))).json()["link"]
-        ada = (await house.register(event, person("Ada"))).json()["link"]
+    async with served_console() as (platform, url, link):
+        await tab.emulate(width=390, dark=False, language="en")
+        event = await platform.open_event(needs_approval=True)
+        grace = (await platform.register(event, person("Grace"))).json()["link"]
+        ada = (await platform.register(event, person("Ada"))).json()["link"]
         await tab.open(link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/guests")
-        await look(tab)
+        await check_page(tab)
         await tab.open_dialog(f"{words['decline']}: Grace")
         await tab.fill({f"{words['note']} (optional)": "Next year!"})
-        await look(tab)
+        await check_page(tab)
         await tab.follow(words["decline"])
         await tab.follow(f"{words['approve']}: Ada")
-        await look(tab)
+        await check_page(tab)
         await tab.open(f"{url}/r/{grace}")
         assert "Next year!" in await tab.run("document.body.innerText")
         await tab.open(f"{url}/r/{ada}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 from tests.support.invitations import PAID
 
 
@@ -12,27 +12,27 @@ async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path
 
     Pages are checked at 320 px in dark mode.
     """
-    async with a_site() as (house, url, link):
-        event = await house.open_event(invited_only=True, **PAID)
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event(invited_only=True, **PAID)
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=True, language="en")
+            await tab.emulate(width=320, dark=True, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/events/{event}/people")
-            await look(tab)
+            await check_page(tab)
             await tab.open_dialog("Invite")
             addresses = "Ada Lovelace <ada@example.org>\nGrace\tHopper\tgrace@example.org\nbob@"
             await tab.fill({"E-mail addresses": addresses, "Companions per person": "1"})
-            await look(tab)
+            await check_page(tab)
             await tab.open_dialog("Continue")
-            await look(tab)
+            await check_page(tab)
             await tab.open_dialog("Go back")
             await tab.open_dialog("Continue")
             await tab.follow("Send 2 invitations")
-            page = (await house.organizer.get(f"/v1/events/{event}/invitations")).json()
+            page = (await platform.organizer.get(f"/v1/events/{event}/invitations")).json()
             grace, ada = (f"{url}/i/{item['url'].rpartition('/')[2]}" for item in page["items"])
             await tab.open(f"{grace}?answer=no")
-            await look(tab)
+            await check_page(tab)
             await tab.follow("No, I can’t come")
             await tab.open(ada)
             await tab.follow("Yes, I’ll come")
@@ -42,8 +42,8 @@ async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path
             await tab.follow("Buy now")
             assert "€130" in await tab.run("document.querySelector('main').innerText")
             await tab.open(f"{url}/console/events/{event}/guests")
-            await look(tab)
+            await check_page(tab)
             counts = await tab.run("[...document.querySelectorAll('.invited dd')].map((dd) => dd.innerText)")
             assert counts == ["1", "1", "0"]
             await tab.follow("Show all")
-            await look(tab)
+            await check_page(tab)

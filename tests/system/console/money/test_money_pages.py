@@ -7,12 +7,12 @@ from contextlib import closing
 
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
-from tests.support.payments.questions import Treasurer, statement
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.payments.questions import StatementImporter, statement
+from tests.support.payments.transfers import TERMS, order_by_transfer
 from veltrix.adapters.payment_providers.stripe import Stripe
 
-DROP = """{{
+DROP_FILE = """{{
   const files = new DataTransfer(), field = document.querySelector("[type=file]");
   files.items.add(new File([{}], "bank.csv"));
   field.files = files.files;
@@ -21,42 +21,42 @@ DROP = """{{
 
 
 async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
-    async with a_site() as (house, url, link):
-        event, treasurer = await house.open_event(**TERMS), Treasurer(house)
-        ada, bob = [await paid_by_transfer(house, event, name) for name in ("Ada", "Bob")]
+    async with served_console() as (platform, url, link):
+        event, treasurer = await platform.open_event(**TERMS), StatementImporter(platform)
+        ada, bob = [await order_by_transfer(platform, event, name) for name in ("Ada", "Bob")]
         rows = (f"25.00,Ada,,{ada['payment']['reference']}", "9.00,Aunt,,a gift", "-5.00,,,fee")
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=True, language="en")
+            await tab.emulate(width=320, dark=True, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/finances")
-            await tab.run(DROP.format(json.dumps(statement(*(f"2026-04-20,{row}" for row in rows)))))
+            await tab.run(DROP_FILE.format(json.dumps(statement(*(f"2026-04-20,{row}" for row in rows)))))
             await tab.until(
                 "document.querySelector('dialog h1')?.textContent === '1 payment to record (€25)'"
             )
-            await look(tab)
+            await check_page(tab)
             assert await treasurer.paid(ada) == [0]
             await tab.open_dialog("Record payments")
             await tab.follow("Answer questions")
-            await look(tab)
+            await check_page(tab)
             await tab.open_dialog("Find the order")
             await tab.fill({"Name, e-mail or reference": "Bob"})
             await tab.open_dialog("Search")
-            await look(tab)
+            await check_page(tab)
             await tab.follow("Record payment")
             assert await treasurer.paid(ada, bob) == [2500, 900]
             for path in ("finances?month=2026-04", f"events/{event}/payments", "invoices", "payment-account"):
                 await tab.open(f"{url}/console/{path}")
-                await look(tab)
+                await check_page(tab)
 
 
 async def test_account_check_with_failed_and_waiting_steps_fits_a_phone(tmp_path):
     with closing(StripeDouble()) as double, browser(tmp_path) as tab:
         double.secret, double.unreadable_resources = "rk_test_1", ("balance",)
         stripe = Stripe(double.url)
-        async with a_site(payment_providers={"stripe": stripe}) as (house, url, link):
-            await house.organizer.put("/v1/payment-account", json=double.account | {"notice_secret": ""})
-            await tab.look(width=320, dark=False, language="en")
+        async with served_console(payment_providers={"stripe": stripe}) as (platform, url, link):
+            await platform.organizer.put("/v1/payment-account", json=double.account | {"notice_secret": ""})
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/payment-account")
@@ -64,7 +64,7 @@ async def test_account_check_with_failed_and_waiting_steps_fits_a_phone(tmp_path
             double.pay([*double.payments][-1])
             await tab.follow("Continue")
             await tab.until("document.body.textContent.includes('4000 0000 0000 0259')")
-            await look(tab)
+            await check_page(tab)
             await tab.open(f"{url}/console/payment-account")
-            await look(tab)
+            await check_page(tab)
         await stripe.close_connections()

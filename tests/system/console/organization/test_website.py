@@ -5,41 +5,41 @@ from __future__ import annotations
 import json
 
 from tests.support.browser import browser
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 from veltrix.texts import texts
 
 
 async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tmp_path):
     labels = texts("en", "console")
-    async with a_site() as (house, url, link):
-        event = await house.open_event()
-        await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/x"})
-        await house.organizer.post("/v1/suppressions", json={"email": "bob@example.org"})
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event()
+        await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/x"})
+        await platform.organizer.post("/v1/suppressions", json={"email": "bob@example.org"})
         with browser(tmp_path) as tab:
-            await tab.look(width=1280, dark=False, language="en")
+            await tab.emulate(width=1280, dark=False, language="en")
             await tab.open(link)
             await tab.follow(labels["sign_in"]["button"])
             paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
             paths += ["legal", "legal/terms", "mail-account", "mail-account?edit=1", "webhooks/new"]
-            (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+            (endpoint,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
             for path in (*paths, f"webhooks/{endpoint['id']}", f"events/{event}/branding"):
                 for width, dark, language in ((1280, False, "en"), (390, True, "de")):
-                    await tab.look(width=width, dark=dark, language=language)
+                    await tab.emulate(width=width, dark=dark, language=language)
                     await tab.open(f"{url}/console/{path}")
-                    await look(tab)
+                    await check_page(tab)
             await tab.open(f"{url}/console/events/new?lang=en")
-            await tab.run(TITLE)
-            assert await tab.run(SAVED) == labels["new_event"]["kept"]
-            (draft,) = (await house.organizer.get("/v1/drafts")).json()["items"]
+            await tab.run(TYPE_TITLE)
+            assert await tab.run(WAIT_FOR_AUTOSAVE) == labels["new_event"]["kept"]
+            (draft,) = (await platform.organizer.get("/v1/drafts")).json()["items"]
             assert draft["title"] == "Summer party"
 
 
-TITLE = f"""{{
+TYPE_TITLE = f"""{{
   const field = document.getElementById("title");
   field.value = {json.dumps("Summer party")};
   field.dispatchEvent(new Event("input", {{ bubbles: true }}));
 }}"""
-SAVED = """new Promise((resolve) => {
+WAIT_FOR_AUTOSAVE = """new Promise((resolve) => {
   const status = document.querySelector("[data-saved]");
   const look = () => status.textContent ? resolve(status.textContent) : requestAnimationFrame(look);
   look();
@@ -51,8 +51,8 @@ async def test_a_dialog_keeps_a_password_after_an_error(tab):
     """The server never returns the password, so the dialog's script must keep it."""
     labels = texts("en", "console")
     words = labels["mail"]
-    async with a_site() as (_, url, link):
-        await tab.look(width=390, dark=False, language="en")
+    async with served_console() as (_, url, link):
+        await tab.emulate(width=390, dark=False, language="en")
         await tab.open(link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/mail-account")

@@ -2,18 +2,18 @@
 
 import json
 
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 
 FIELDS_MAX = 36
 WORDS_MAX = 850
-COUNT = """{
+COUNT_FIELDS_AND_WORDS = """{
   const top = document.querySelector("dialog:modal") ?? document.body;
   const fields = [...top.querySelectorAll("input, select, textarea")].filter((one) => one.checkVisibility());
   const words = (text) => text.split(/\\s+/).filter((word) => /[\\p{L}\\d]/u.test(word)).length;
   const closed = fields.flatMap((field) => [...field.options ?? []]).filter((option) => !option.selected);
   [fields.length, words(top.innerText) - words(closed.map((option) => option.text).join(" "))];
 }"""
-SET = """for (const [name, value] of Object.entries(VALUES)) {
+SET_FIELDS = """for (const [name, value] of Object.entries(VALUES)) {
   const field = document.querySelector(`[name$="${name}"]:not([type=hidden])`);
   if (!field.checkVisibility()) throw new Error(`${name} is not shown`);
   field[value === true ? "checked" : "value"] = value;
@@ -25,54 +25,54 @@ SELLER = {"address": "Kai 1, 20457 Hamburg", "imprint": "Harbour Events, Kai 1, 
 SELLER |= {"privacy": "example.org/privacy", "terms": "# Terms\nBe nice."}
 
 
-class Walk:
+class Walkthrough:
     """Fills in pages and dialogs, and counts the visible fields and words of each."""
 
     def __init__(self, tab):
         self.tab = tab
         self.counts = {}
 
-    async def see(self, name, values=None, beside=""):
+    async def fill_and_count(self, name, values=None, beside=""):
         """Fill in the current page and count it, minus the words already counted for the page `beside`."""
-        await self.tab.run(SET.replace("VALUES", json.dumps(values or {})))
-        fields, words = await self.tab.run(COUNT)
+        await self.tab.run(SET_FIELDS.replace("VALUES", json.dumps(values or {})))
+        fields, words = await self.tab.run(COUNT_FIELDS_AND_WORDS)
         self.counts[name] = (fields, words - (self.counts[beside][1] if beside else 0))
-        await look(self.tab)
+        await check_page(self.tab)
 
-    async def dialog(self, name, values, button="Save"):
+    async def complete_dialog(self, name, values, button="Save"):
         """Open, fill in and submit a dialog, and assert that it returns to the same page."""
         page = await self.tab.run("location.pathname")
         await self.tab.open_dialog(name)
-        await self.see(name, values)
+        await self.fill_and_count(name, values)
         await self.tab.follow(button)
         assert await self.tab.run("location.pathname + location.search") == page
 
 
 async def test_a_conference_takes_few_fields_and_words(tab):
     """The limits are half of what release 0.7 needed."""
-    async with a_site() as (house, url, link):
-        await house.organizer.put("/v1/branding", json={"name": "Harbour Events"})
-        await tab.look(width=1280, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        await platform.organizer.put("/v1/branding", json={"name": "Harbour Events"})
+        await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(link)
         await tab.follow("Sign in")
-        walk = Walk(tab)
-        await walk.see("Events")
+        walk = Walkthrough(tab)
+        await walk.fill_and_count("Events")
         await tab.follow("New event")
         await tab.run("document.querySelector('[value=conference]').click()")
-        await walk.see("New event", EVENT | {"iban": "DE89 3704 0044 0532 0130 00"})
+        await walk.fill_and_count("New event", EVENT | {"iban": "DE89 3704 0044 0532 0130 00"})
         await tab.follow("Create draft")
         path = await tab.run("location.pathname")
-        await walk.see("Checklist")
-        await walk.dialog("Connect: Online payment", {}, "Start test mode")
-        await walk.dialog("Change: VAT", {"percent": "19"})
-        await walk.dialog("Change: Refunds", {"terms": "full-336"})
-        await walk.dialog("Add: Who sells", SELLER)
-        await walk.dialog("Set up: Invoices", {"vat_id": "DE123456788"})
+        await walk.fill_and_count("Checklist")
+        await walk.complete_dialog("Connect: Online payment", {}, "Start test mode")
+        await walk.complete_dialog("Change: VAT", {"percent": "19"})
+        await walk.complete_dialog("Change: Refunds", {"terms": "full-336"})
+        await walk.complete_dialog("Add: Who sells", SELLER)
+        await walk.complete_dialog("Set up: Invoices", {"vat_id": "DE123456788"})
         await tab.follow("Change: Questions")
-        await walk.see("Questions")
-        await walk.dialog("Add question", {".label": "T-shirt size", ".each": True})
+        await walk.fill_and_count("Questions")
+        await walk.complete_dialog("Add question", {".label": "T-shirt size", ".each": True})
         await tab.follow("Tickets")
-        await walk.see("Tickets")
+        await walk.fill_and_count("Tickets")
         for name, query, values in (
             ("Student", "edit=t-reduced", {".title": "Student", ".price": "89"}),
             ("Rust", "add=x", {".title": "Workshop Rust", ".price": "69", ".seats": "20"}),
@@ -80,11 +80,11 @@ async def test_a_conference_takes_few_fields_and_words(tab):
             ("Code", "add=c", {".code": "SPEAKER", ".kind": "free", ".only": "regular"}),
         ):
             await tab.open(f"{url}{path}/tickets?{query}")
-            await walk.see(name, values, beside="Tickets")
+            await walk.fill_and_count(name, values, beside="Tickets")
             await tab.follow("Save")
         await tab.follow("Overview")
         await tab.follow("Open sale")
-        await walk.see("On sale")
+        await walk.fill_and_count("On sale")
         await tab.follow("Tickets")
         shared = await tab.run("document.querySelector('[data-copy*=SPEAKER]').dataset.copy")
         readable = "/e/acme/harbour-conference?code=SPEAKER"
@@ -94,11 +94,11 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         fields, words = map(sum, zip(*walk.counts.values(), strict=True))
         assert (fields <= FIELDS_MAX, words <= WORDS_MAX) == (True, True), walk.counts
 
-        event = (await house.organizer.get(path.replace("/console", "/v1"))).json()
+        event = (await platform.organizer.get(path.replace("/console", "/v1"))).json()
         assert (event["status"], event["refund_steps"]) == ("open", [{"hours": 336, "percent": 100}])
         assert {ticket["tax_percent"] for ticket in event["categories"]} == {19}
         assert event["access_codes"][0]["categories"] == ["early", "regular"]
         assert event["payment"]["transfer"]["account_holder"] == "Harbour Events"
         assert len(event["days"]) == 2
-        details = (await house.organizer.get("/v1/invoice-details")).json()
+        details = (await platform.organizer.get("/v1/invoice-details")).json()
         assert (details["city"], details["country"], details["email"]) == ("Hamburg", "DE", "ada@example.org")

@@ -1,13 +1,13 @@
 """An online course in a real browser on a phone: from the form for a new event to its attendance table."""
 
-from tests.support.console.in_browser import a_site, look
-from tests.support.house import person
+from tests.support.console.in_browser import check_page, served_console
+from tests.support.platform import person
 
 
 async def test_a_course_is_planned_sold_and_changed(tab):
     """Each page must fit the screen and be accessible."""
-    async with a_site() as (house, url, link):
-        await tab.look(width=320, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        await tab.emulate(width=320, dark=False, language="en")
         await tab.open(link)
         await tab.follow("Sign in")
         await tab.open(f"{url}/console/events/new")
@@ -15,19 +15,19 @@ async def test_a_course_is_planned_sold_and_changed(tab):
         join_url = "https://meet.example.org/clay"
         await tab.fill({"Name": "Clay", "Starts": "2031-01-16T18:00", "Link to join online": join_url})
         await tab.follow("Create draft")
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Save")
         event = (await tab.run("location.pathname")).rpartition("/")[2]
-        await house.organizer.post(f"/v1/events/{event}/open")
-        order = (await house.register(event, person(category="ticket"))).json()
+        await platform.organizer.post(f"/v1/events/{event}/open")
+        order = (await platform.register(event, person(category="ticket"))).json()
         await tab.open(f"{url}/console/events/{event}/days")
-        await look(tab)
+        await check_page(tab)
         await tab.click("More: Thursday 23\xa0January 2031")
         await tab.open_dialog("Cancel this day")
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Cancel this day")
         for path in (f"/console/events/{event}/attendance", f"/e/{event}", f"/r/{order['link']}"):
             await tab.open(url + path)
-            await look(tab)
+            await check_page(tab)
         assert await tab.run("document.querySelectorAll('.tile.cancelled').length") == 1
         assert await tab.run(f"document.querySelectorAll('a[href=\"{join_url}\"]').length") == 1

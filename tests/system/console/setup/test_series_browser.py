@@ -4,47 +4,47 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.in_browser import a_site, look
-from tests.support.house import EVENT, strong_key
+from tests.support.console.in_browser import check_page, served_console
 from tests.support.payments.transfers import TERMS
+from tests.support.platform import EVENT, strong_key
 from tests.support.series.date_changes import registration
-from tests.support.series.passes import a_card
-from tests.support.series.series import a_series, dates
+from tests.support.series.passes import buy_pass
+from tests.support.series.series import create_weekly_series, dates
 from veltrix.texts import texts
 
 TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "returning": True}
 
 
-async def seen(browser, url, name):
+async def open_and_check(browser, url, name):
     """Open a page and check its layout and accessibility. `name` is an unused label for screenshots."""
     await browser.open(url)
-    await look(browser)
+    await check_page(browser)
 
 
 @pytest.mark.alike
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
 async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, language):
-    async with a_site() as (house, url, link):
-        await tab.look(width=360, dark=False, language=language)
+    async with served_console() as (platform, url, link):
+        await tab.emulate(width=360, dark=False, language=language)
         await tab.open(link)
         await tab.follow(texts(language, "console")["sign_in"]["button"])
-        event = await house.open_event(**TIMES, **(TERMS | {"categories": EVENT["categories"]}))
-        series = await a_series(house, event=event, only_together=True, changeable_until=24)
+        event = await platform.open_event(**TIMES, **(TERMS | {"categories": EVENT["categories"]}))
+        series = await create_weekly_series(platform, event=event, only_together=True, changeable_until=24)
         offer = {"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}
-        sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
-        card = await a_card(house, sale)
+        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
+        card = await buy_pass(platform, sale)
         form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
-        form |= {f"d.{date['event']}": "1" for date in await dates(house, series)}
-        booked = await house.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
+        form |= {f"d.{date['event']}": "1" for date in await dates(platform, series)}
+        booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
         booking_path = booked.headers["location"].partition("?")[0]
         booking, pass_holder = (
-            await registration(house, booking_path.removeprefix("/r/")),
-            await registration(house, card),
+            await registration(platform, booking_path.removeprefix("/r/")),
+            await registration(platform, card),
         )
-        draft = await house.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
-        drafts = await a_series(house, event=draft.json()["id"])
-        first = (await dates(house, drafts))[0]["event"]
+        draft = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
+        drafts = await create_weekly_series(platform, event=draft.json()["id"])
+        first = (await dates(platform, drafts))[0]["event"]
         for name, path in {
             "series": f"/console/series/{series}",
             "people": f"/console/series/{series}/attendees",
@@ -62,16 +62,16 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
             "own": f"{booking_path}?all=1",
             "card": f"/r/{card}?all=1",
         }.items():
-            await seen(tab, url + path, f"{name}-{language}")
+            await open_and_check(tab, url + path, f"{name}-{language}")
         await tab.open("about:blank")
 
 
 async def test_date_preview_updates_while_the_repeat_rule_is_edited(tab):
-    async with a_site() as (house, url, link):
-        await tab.look(width=1280, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
-        await tab.open(f"{url}/console/events/{await house.open_event(**TIMES)}")
+        await tab.open(f"{url}/console/events/{await platform.open_event(**TIMES)}")
         await tab.click("More")
         await tab.open_dialog("Repeat")
         await tab.until("weekdays.offsetParent && !positions.offsetParent")
@@ -82,6 +82,6 @@ async def test_date_preview_updates_while_the_repeat_rule_is_edited(tab):
         await tab.run("const box = dates.querySelectorAll('[type=checkbox]')[1]; box.focus(); box.click()")
         await tab.until("counted.textContent == '9 dates' && document.activeElement.name.startsWith('on.')")
         await tab.follow("Create 9 dates")
-        (series,) = (await house.organizer.get("/v1/series")).json()["items"]
+        (series,) = (await platform.organizer.get("/v1/series")).json()["items"]
         assert (series["rule"], series["without"]) == ("FREQ=DAILY;COUNT=10", ["2031-03-19T19:00"])
         await tab.open("about:blank")

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 from veltrix.texts import texts
 
 SUBMIT = "document.querySelector('dialog[open] form.stack').requestSubmit()"
 SELECTION = "document.querySelector('main [name=selection]').value"
 
 
-async def point(tab, kind, row, seat):
+async def send_pointer_event(tab, kind, row, seat):
     await tab.run(f"""{{
       const seat = document.querySelector('[data-row="{row}"] [data-seat="{seat}"]');
       const box = seat.getBoundingClientRect();
@@ -23,9 +23,9 @@ async def point(tab, kind, row, seat):
 
 @pytest.mark.parametrize("width", [320, 1200])
 async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(tab, width):
-    async with a_site() as (house, url, link):
-        base = f"{url}/console/events/{await house.open_event()}"
-        await tab.look(width=width, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        base = f"{url}/console/events/{await platform.open_event()}"
+        await tab.emulate(width=width, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{base}/seating")
@@ -34,26 +34,26 @@ async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(ta
         await tab.focus("Rows")
         await tab.type("A-H, J-K")
         await tab.until("document.querySelectorAll('#plan-preview [data-seat]').length === 160")
-        await look(tab)
+        await check_page(tab)
         await tab.leave(SUBMIT)
 
-        await point(tab, "pointerdown", "A", 1)
-        await point(tab, "pointermove", "C", 16)
+        await send_pointer_event(tab, "pointerdown", "A", 1)
+        await send_pointer_event(tab, "pointermove", "C", 16)
         assert await tab.run(SELECTION) == "A; B; C"
         await tab.open_dialog("Price area")
         await tab.fill({"Name": "Front", "Price (EUR)": "24"})
-        await look(tab)
+        await check_page(tab)
         await tab.leave(SUBMIT)
 
         for seat in (5, 6, 7, 9):
-            await point(tab, "click", "K", seat)
+            await send_pointer_event(tab, "click", "K", seat)
         assert await tab.run(SELECTION) == "K: 5-7 9"
         await tab.follow("Block")
         assert "Seating plan · 156" in await tab.run("document.body.innerText")
-        await look(tab)
+        await check_page(tab)
 
         await tab.open_dialog("Import or copy")
-        await look(tab)
+        await check_page(tab)
         await tab.run("""{
           const files = new DataTransfer(), field = document.querySelector("dialog [type=file]");
           files.items.add(new File(["Row,Seat\\nA,1-5\\n"], "hall.csv"));
@@ -61,15 +61,15 @@ async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(ta
           field.dispatchEvent(new Event("change", {bubbles: true}));
         }""")
         await tab.until("document.querySelectorAll('#plan-preview [data-seat]').length === 5")
-        await look(tab)
+        await check_page(tab)
         await tab.leave(SUBMIT)
         assert "Seating plan · 5" in await tab.run("document.body.innerText")
 
 
 async def test_ambiguous_csv_asks_for_columns_and_previews_the_ignored_cells(tab):
-    async with a_site() as (house, url, link):
-        event = await house.open_event()
-        await tab.look(width=320, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event()
+        await tab.emulate(width=320, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/seating")
@@ -81,7 +81,7 @@ async def test_ambiguous_csv_asks_for_columns_and_previews_the_ignored_cells(tab
           field.dispatchEvent(new Event("change", {bubbles: true}));
         }""")
         await tab.until("document.querySelector('dialog[open] .mapping') !== null")
-        await look(tab)
+        await check_page(tab)
         await tab.run("""{
           const column = document.querySelector("[name='column.B']");
           column.value = "count";
@@ -89,6 +89,6 @@ async def test_ambiguous_csv_asks_for_columns_and_previews_the_ignored_cells(tab
         }""")
         await tab.until("document.querySelectorAll('#plan-preview [data-seat]').length === 14")
         assert "Note · Total (A4) · 14 (B4)" in await tab.run("document.body.innerText")
-        await look(tab)
+        await check_page(tab)
         await tab.leave(SUBMIT)
-        assert "B: 1-8" in (await house.organizer.get(f"/v1/events/{event}")).json()["hall"]
+        assert "B: 1-8" in (await platform.organizer.get(f"/v1/events/{event}")).json()["hall"]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tests.support.console.door_page import scan, seen
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.door_page import scan, wait_on_page
+from tests.support.console.in_browser import check_page, served_console
 from tests.support.slots import EVENING, MUSEUM, item, visit
 from veltrix.texts import texts
 
@@ -14,9 +14,9 @@ def option(slot):
 
 async def test_slots_are_added_booked_and_swapped(tab):
     """The checkout disables overlapping slots and updates the total while the buyer chooses."""
-    async with a_site() as (house, url, link):
-        event = await house.open_event(**EVENING)
-        await tab.look(width=320, dark=False, language="en")
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event(**EVENING)
+        await tab.emulate(width=320, dark=False, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/slots")
@@ -28,13 +28,13 @@ async def test_slots_are_added_booked_and_swapped(tab):
             await tab.open_dialog("Add time slots")
             await tab.run(f"{option(kind)}.click()")
             await tab.fill({"Until": "22:00", "Places per slot": "3"} | fields)
-            await look(tab)
+            await check_page(tab)
             await tab.leave("document.querySelector('dialog[open] form.stack').requestSubmit()")
-        await look(tab)
+        await check_page(tab)
 
         await tab.open(f"{url}/e/{event}")
         await tab.run(f"{option('entry/1')}.click()")
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Continue")
         await tab.run(f"{option('maths/1')}.click()")
         assert "Overlaps with Maths" in await tab.run(f"{option('knots/1')}.closest('label').innerText")
@@ -46,32 +46,36 @@ async def test_slots_are_added_booked_and_swapped(tab):
             "Object.entries({name: 'Ada', email: 'ada@example.org'}).map(([id, text]) => "
             "document.getElementById(id).value = text)"
         )
-        await look(tab)
+        await check_page(tab)
         await tab.leave("document.getElementById('order').click()")
         await tab.open_dialog("Change: Knots")
         await tab.run(f"{option('radar/1')}.click()")
-        await look(tab)
+        await check_page(tab)
         await tab.leave("document.querySelector('dialog[open] form.stack').requestSubmit()")
-        await look(tab)
+        await check_page(tab)
         await tab.open(f"{url}/console/events/{event}/slots/rows/radar")
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Ada")
         assert "Radar, Sat 4 Oct" in " ".join((await tab.run("document.body.innerText")).split())
 
 
 async def test_offline_check_in_validates_time_slots(tab):
     """The first scan uses the default list, the entrance. The later scans use lists of programme items."""
-    async with a_site() as (house, url, _):
-        event = await house.open_event(**MUSEUM)
-        registration = (await house.register(event, visit("Ada", "entry/2", "tour/3"))).json()["registration"]
+    async with served_console() as (platform, url, _):
+        event = await platform.open_event(**MUSEUM)
+        registration = (await platform.register(event, visit("Ada", "entry/2", "tour/3"))).json()[
+            "registration"
+        ]
         earlier = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]  # keys keep their times
-        (await house.organizer.patch(f"/v1/events/{event}", json={"programme": earlier})).raise_for_status()
-        door = (await house.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
-        await tab.look(width=320, dark=False, language="en")
+        (
+            await platform.organizer.patch(f"/v1/events/{event}", json={"programme": earlier})
+        ).raise_for_status()
+        door = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
+        await tab.emulate(width=320, dark=False, language="en")
         await tab.open(url + door[door.index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
-        await seen(tab, "document.querySelector('[data-door]').dataset.kept")
+        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
         await tab.offline(True)
         results = []
         for key in "roof", "tour", "roof":

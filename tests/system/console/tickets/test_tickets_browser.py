@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from tests.support.console.in_browser import a_site, look
+from tests.support.console.in_browser import check_page, served_console
 from veltrix.texts import texts
 
 
 async def test_ticket_type_with_early_price_is_added_and_access_code_added_and_deleted(tab):
-    async with a_site() as (house, url, link):
-        event = await house.open_event(payment={"at_door": True})
-        await tab.look(width=320, dark=True, language="en")
+    async with served_console() as (platform, url, link):
+        event = await platform.open_event(payment={"at_door": True})
+        await tab.emulate(width=320, dark=True, language="en")
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/tickets")
         await tab.open_dialog("Change: VAT")
         await tab.fill({"Rate included in your prices (%)": "19"})
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Save")
 
         await tab.follow("Add ticket")
@@ -25,9 +25,9 @@ async def test_ticket_type_with_early_price_is_added_and_access_code_added_and_d
         await tab.until("document.activeElement.name?.endsWith('s0.price')")
         await tab.type("15")
         await tab.fill({"Or until this many sell": "2"})
-        await look(tab)
+        await check_page(tab)
         await tab.press("Enter", leaves=True)
-        categories = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+        categories = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
         assert [(added["price"]["amount_minor"], added["tax_percent"]) for added in categories[-2:]] == [
             (1500, 19),
             (2000, 19),
@@ -37,10 +37,10 @@ async def test_ticket_type_with_early_price_is_added_and_access_code_added_and_d
         await tab.run("document.querySelector('[href*=\"add=c\"]').focus()")
         await tab.press("Enter", leaves=True)
         await tab.fill({"Code": "CREW"})
-        await look(tab)
+        await check_page(tab)
         await tab.follow("Save")
         await tab.click("More: CREW")
         await tab.open_dialog("Delete")
         await tab.follow("Delete")
-        assert (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"] == []
-        await look(tab)
+        assert (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"] == []
+        await check_page(tab)

@@ -8,18 +8,18 @@ from urllib.parse import parse_qsl
 import pytest
 
 from tests.support.browser import browser
-from tests.support.house import until
-from tests.support.load.browsers import a_shop
+from tests.support.load.browsers import served_shop
+from tests.support.platform import until
 from veltrix.lab.browsers import crowd, visit
 from veltrix.lab.browsers.pages import Result
 
 FREE = {"categories": [{"key": "std", "title": "Standard"}]}
 PAID = {"payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}}
 HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
-KEPT = "document.querySelector('[data-kept]')"
+SAVED_OFFLINE = "document.querySelector('[data-kept]')"
 
 
-def requests(recorded):
+def normalize_requests(recorded):
     """Return the requests without ids, field values and header values, which differ between visitors.
 
     Late polls for free seats are dropped, because they occur only if a busy machine slows the test down.
@@ -47,14 +47,16 @@ async def test_a_simulated_browser_asks_for_the_same_as_chromium(
     tmp_path, monkeypatch, changes, capacity, result
 ):
     monkeypatch.setattr(crowd, "_LANGUAGES", ("en",))
-    async with a_shop() as shop:
+    async with served_shop() as shop:
         pools = [{"key": "main", "capacity": capacity}]
-        event = await shop.house.open_event(**changes, pools=pools, waitlist=None, seats_per_registration=4)
+        event = await shop.platform.open_event(
+            **changes, pools=pools, waitlist=None, seats_per_registration=4
+        )
         assert (await shop.browse(1, event)).results == {result: 1}
-        simulated = requests(shop.seen)
-        shop.seen.clear()
+        simulated = normalize_requests(shop.requests)
+        shop.requests.clear()
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=False, language="en")
+            await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{shop.url}/e/{event}")
             if result is Result.UNPAID:
                 await tab.run("document.querySelector('.stepper input').value = 1")
@@ -63,8 +65,11 @@ async def test_a_simulated_browser_asks_for_the_same_as_chromium(
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
                 await tab.leave("document.getElementById('order').click()")
             if result is Result.TICKET:
-                await tab.until(KEPT)
+                await tab.until(SAVED_OFFLINE)
             with suppress(TimeoutError):  # the comparison says what is missing
-                await until(lambda: len(requests(shop.seen)) >= len(simulated))
+                await until(lambda: len(normalize_requests(shop.requests)) >= len(simulated))
             await tab.run("new Promise(requestIdleCallback).then(() => fetch('/healthz')).then(() => {})")
-            assert requests([request for request in shop.seen if request.path != "/healthz"]) == simulated
+            assert (
+                normalize_requests([request for request in shop.requests if request.path != "/healthz"])
+                == simulated
+            )

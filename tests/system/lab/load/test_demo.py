@@ -19,7 +19,7 @@ from veltrix.lab.load import platform
 from veltrix.lab.load.platform import LocalPlatform, shipped_environment
 from veltrix.lab.load.report import EXIT_UNUSABLE
 
-PATIENT = f"""
+MAIN_WITH_LONG_TIMEOUTS = f"""
 from veltrix.cli import main
 from veltrix.lab.load import platform
 platform._START_S = platform._STOP_S = {LIMIT_S}
@@ -28,13 +28,13 @@ main()
 
 
 @pytest.fixture(autouse=True)
-def patient(monkeypatch):
+def long_timeouts(monkeypatch):
     """Extend the platform's start and stop timeouts for busy machines."""
     monkeypatch.setattr(platform, "_START_S", LIMIT_S)
     monkeypatch.setattr(platform, "_STOP_S", LIMIT_S)
 
 
-def left_behind(tmp_path) -> list[psutil.Process]:
+def leftover_processes(tmp_path) -> list[psutil.Process]:
     """Return the running child processes whose command line mentions `tmp_path`."""
     living = [child for child in psutil.Process().children() if child.status() != psutil.STATUS_ZOMBIE]
     return [child for child in living if str(tmp_path) in " ".join(child.cmdline())]
@@ -68,7 +68,7 @@ def test_demo_passes_traces_a_registration_and_prints_a_working_sign_in_link(tmp
     ):
         assert words in text
     assert "Midsummer Night" in pages[0]
-    assert left_behind(tmp_path) == []
+    assert leftover_processes(tmp_path) == []
     assert len(list(tmp_path.glob("*/data/spool"))) == 1
 
 
@@ -99,7 +99,7 @@ def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypa
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
     with subprocess.Popen(
-        [sys.executable, "-c", PATIENT, "demo", "--people", "3000"],
+        [sys.executable, "-c", MAIN_WITH_LONG_TIMEOUTS, "demo", "--people", "3000"],
         env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
         stdout=subprocess.PIPE,
         text=True,

@@ -19,7 +19,7 @@ import pytest
 from veltrix.lab.simulator.environment import guarded
 from veltrix.lab.simulator.loop import Forbidden, SimulatedLoop
 
-REACHES: dict[str, Callable[[], object]] = {
+FORBIDDEN_CALLS: dict[str, Callable[[], object]] = {
     "a thread": lambda: threading.Thread(target=print).start(),
     "the wall clock": lambda: time.time() + 1,
     "the wall clock in nanoseconds": lambda: time.time_ns() + 1,
@@ -36,7 +36,7 @@ REACHES: dict[str, Callable[[], object]] = {
 }
 
 
-@pytest.mark.parametrize("call", REACHES.values(), ids=REACHES)
+@pytest.mark.parametrize("call", FORBIDDEN_CALLS.values(), ids=FORBIDDEN_CALLS)
 def test_nondeterministic_call_raises_forbidden_in_a_simulation(call: Callable[[], object]):
     loop = SimulatedLoop(Random(1))
     loop.environment.append(guarded)

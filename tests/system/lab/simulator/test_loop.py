@@ -18,19 +18,19 @@ def loop():
     loop.dispose()
 
 
-async def _in_a_thread() -> None:
+async def _use_thread() -> None:
     await asyncio.to_thread(time.monotonic)
 
 
-async def _over_a_socket() -> None:
+async def _open_socket() -> None:
     await asyncio.open_connection("127.0.0.1", 9)
 
 
-async def _a_process() -> None:
+async def _start_process() -> None:
     await asyncio.create_subprocess_exec("true")
 
 
-@pytest.mark.parametrize("operation", [_in_a_thread, _over_a_socket, _a_process])
+@pytest.mark.parametrize("operation", [_use_thread, _open_socket, _start_process])
 def test_simulated_loop_refuses_threads_sockets_and_processes(loop: SimulatedLoop, operation):
     with pytest.raises((Forbidden, NotImplementedError)):
         loop.run(operation())

@@ -11,14 +11,14 @@ import pytest
 from tests.support.simulator.mutants.catalogue import MUTANTS
 from tests.support.simulator.mutants.matrix import look_for
 
-SHORT = [mutant for mutant in MUTANTS.values() if not mutant.equivalent and not mutant.rare]
-SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::4]
+QUICK_MUTANTS = [mutant for mutant in MUTANTS.values() if not mutant.equivalent and not mutant.rare]
+SAMPLE = list({mutant.breaks: mutant for mutant in reversed(QUICK_MUTANTS)}.values())[::4]
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Parametrize over the sample, or over all quick mutants with `--full`."""
     if "planted" in metafunc.fixturenames:
-        planted = SHORT if metafunc.config.getoption("--full") else SAMPLE
+        planted = QUICK_MUTANTS if metafunc.config.getoption("--full") else SAMPLE
         metafunc.parametrize("planted", planted, ids=lambda mutant: mutant.name)
 
 

@@ -12,8 +12,16 @@ import pytest
 
 from tests.support.engines import unavailable
 from tests.support.observability.alerting import engines, money, objectives, processes, serving
-from tests.support.observability.alerting.cases import HEALTHY, STEP_S, Case, flat, metrics_of, of, rising
-from tests.support.observability.asking import queries
+from tests.support.observability.alerting.cases import (
+    HEALTHY,
+    STEP_S,
+    Case,
+    flat,
+    metrics_of,
+    process_labels,
+    rising,
+)
+from tests.support.observability.prometheus_server import queries
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.catalogue import CATALOGUE, Metric, Type
@@ -33,8 +41,8 @@ CASES: dict[str, tuple[list[Group], list[Case]]] = {
     "money": ([MONEY], money.CASES),
     "engines": ([ENGINES], engines.CASES),
 }
-ALL = [case for _, cases in CASES.values() for case in cases]
-NAMES = sorted({alert.name for alert in alerts()})
+ALL_CASES = [case for _, cases in CASES.values() for case in cases]
+ALERT_NAMES = sorted({alert.name for alert in alerts()})
 
 
 @pytest.fixture
@@ -45,7 +53,7 @@ def promtool(engine_tools: Tools) -> Path:
         unavailable(missing)
 
 
-def written(directory: Path, name: str, document: Mapping[str, object]) -> str:
+def write_yaml(directory: Path, name: str, document: Mapping[str, object]) -> str:
     """Write `document` as JSON, which is valid YAML, and return the path."""
     path = directory / name
     path.write_text(json.dumps(document, ensure_ascii=False), encoding="utf-8")
@@ -67,18 +75,18 @@ def test_alerts_fire_when_they_should_and_not_otherwise(name: str, promtool: Pat
     for alert in sorted(
         {case.alert for case in cases}
     ):  # promtool evaluates all rules of a file for each case
-        rules = {"groups": [_only(alert, group.document(RUNBOOKS)) for group in groups]}
+        rules = {"groups": [_filter_group(alert, group.document(RUNBOOKS)) for group in groups]}
         document = {
-            "rule_files": [written(tmp_path, f"{alert}.rules.yml", rules)],
+            "rule_files": [write_yaml(tmp_path, f"{alert}.rules.yml", rules)],
             "group_eval_order": [group.name for group in groups],
             "evaluation_interval": f"{cases[0].step_s}s",
             "tests": [case.document() for case in cases if case.alert == alert],
         }
-        files.append(written(tmp_path, f"{alert}.tests.yml", document))
+        files.append(write_yaml(tmp_path, f"{alert}.tests.yml", document))
     run(promtool, "test", "rules", *files)
 
 
-def _only(alert: str, group: dict[str, Any]) -> dict[str, Any]:
+def _filter_group(alert: str, group: dict[str, Any]) -> dict[str, Any]:
     """Return the group with only one alert's rules and the recording rules."""
     return group | {"rules": [rule for rule in group["rules"] if rule.get("alert", alert) == alert]}
 
@@ -92,18 +100,18 @@ def test_no_alert_fires_on_a_healthy_platform(promtool: Path, tmp_path: Path):
                 "interval": f"{STEP_S}s",
                 "input_series": [{"series": name, "values": values} for name, values in HEALTHY.items()],
                 "alert_rule_test": [
-                    {"eval_time": "30m", "alertname": name, "exp_alerts": []} for name in NAMES
+                    {"eval_time": "30m", "alertname": name, "exp_alerts": []} for name in ALERT_NAMES
                 ],
             }
         ],
     }
-    run(promtool, "test", "rules", written(tmp_path, "tests.yml", document))
+    run(promtool, "test", "rules", write_yaml(tmp_path, "tests.yml", document))
 
 
 def test_every_alert_has_a_case_in_which_it_fires():
     fired = {
         (case.alert, fires.labels["severity"], fires.labels.get("window", ""))
-        for case in ALL
+        for case in ALL_CASES
         for fires in case.fires
     }
     shipped = {(alert.name, alert.severity.value, alert.labels.get("window", "")) for alert in alerts()}
@@ -132,7 +140,7 @@ def test_shipped_rules_pass_promtool_lint(promtool: Path):
     run(promtool, "check", "rules", "--lint=all", "--lint-fatal", str(RULES))
 
 
-def anything(metric: Metric) -> dict[str, str]:
+def rising_series(metric: Metric) -> dict[str, str]:
     """Return rising series for a metric, with a placeholder value for each label."""
     labels = 'job="veltrix", service="registration", instance="registration-1"'
     labels += "".join(f', {label}="something"' for label in metric.labels if f"{label}=" not in labels)
@@ -143,9 +151,9 @@ def anything(metric: Metric) -> dict[str, str]:
 
 
 def test_dashboard_queries_that_may_be_empty_return_data_when_metrics_rise(promtool: Path, tmp_path: Path):
-    series = {"up{" + of("processing") + "}": flat(0)}  # an alert fires
+    series = {"up{" + process_labels("processing") + "}": flat(0)}  # an alert fires
     for metric in CATALOGUE:
-        series |= anything(metric)
+        series |= rising_series(metric)
     exprs = [query.expr for query in queries(60) if query.may_be_empty]
     assert len(exprs) > 5
     document = {
@@ -166,4 +174,4 @@ def test_dashboard_queries_that_may_be_empty_return_data_when_metrics_rise(promt
             }
         ],
     }
-    run(promtool, "test", "rules", written(tmp_path, "tests.yml", document))
+    run(promtool, "test", "rules", write_yaml(tmp_path, "tests.yml", document))

@@ -24,7 +24,7 @@ def amtool(engine_tools: Tools) -> Path:
         unavailable(missing)
 
 
-def said(*command: str | Path) -> str:
+def run_tool(*command: str | Path) -> str:
     """Run a command, assert that it succeeds, and return its output."""
     result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert result.returncode == 0, result.stdout + result.stderr
@@ -37,13 +37,13 @@ def test_amtool_accepts_the_shipped_and_the_local_configuration(amtool: Path, tm
         alertmanager_file([{"name": "nobody"}], critical="nobody", warning="nobody"), encoding="utf-8"
     )
     for path in (ALERTMANAGER, local):
-        assert f"{len(INHIBITIONS) + 1} inhibit rules" in said(amtool, "check-config", path)
+        assert f"{len(INHIBITIONS) + 1} inhibit rules" in run_tool(amtool, "check-config", path)
 
 
 @pytest.mark.parametrize(("severity", "receiver"), [("critical", "on-call"), ("warning", "working-hours")])
 def test_alerts_are_routed_by_severity(amtool: Path, severity: str, receiver: str):
     route = ["config", "routes", "test", f"--config.file={ALERTMANAGER}", f"severity={severity}"]
-    assert said(amtool, *route).strip() == receiver
+    assert run_tool(amtool, *route).strip() == receiver
 
 
 def test_promtool_accepts_the_shipped_configuration_and_names_that_need_quoting(
@@ -57,4 +57,4 @@ def test_promtool_accepts_the_shipped_configuration_and_names_that_need_quoting(
     except EngineMissing as missing:
         unavailable(missing)
     for path in (DEPLOY / "prometheus" / "prometheus.yml", generated):
-        said(promtool, "check", "config", "--syntax-only", path)
+        run_tool(promtool, "check", "config", "--syntax-only", path)

@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.moving.killed import KILLED, Ended, veltrix
+from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.released.stored import RELEASES, Release
 
 pytestmark = pytest.mark.timeout(1200)  # with --full, a command is killed over a hundred times
 SAMPLES = 4
-STARTS = 2  # each takes a second
+START_SAMPLES = 2  # each takes a second
 _COMMAND = re.compile(r"veltrix ((?:restore|backup) .*?)(?:[.;,] |$)", re.MULTILINE)
 
 
@@ -35,7 +35,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return home
 
 
-def content(data: Path, source: Path) -> dict[str, object]:
+def restorable_content(data: Path, source: Path) -> dict[str, object]:
     """Return the content of `data` that must equal `source`, without the rows that a restore adds itself."""
     contents: dict[str, object] = {"master.key": (data / "master.key").read_bytes()}
     for name in ("log", "vault", "access", "outreach"):
@@ -55,11 +55,11 @@ def content(data: Path, source: Path) -> dict[str, object]:
                 row for row in contents["vault.keys"] if row[0] <= last_id or any(row[1])
             ]
         database.close()
-    contents["log.records"] = [row for row in contents["log.records"] if not _is_of_restore(row)]
+    contents["log.records"] = [row for row in contents["log.records"] if not _is_written_by_restore(row)]
     return contents
 
 
-def _is_of_restore(record: tuple[object, ...]) -> bool:
+def _is_written_by_restore(record: tuple[object, ...]) -> bool:
     kinds = (b'"kind":"adopt_rules"', b'"kind":"mark_restored"')
     return any(isinstance(value, bytes) and kind in value for value in record for kind in kinds)
 
@@ -74,19 +74,19 @@ def dumps(data: Path) -> dict[str, str]:
     return sql_by_file
 
 
-def points(changes: int, *, full: bool, samples: int = SAMPLES) -> list[int]:
+def kill_points(changes: int, *, full: bool, samples: int = SAMPLES) -> list[int]:
     """Return the numbers of the changes before which to kill: all, or an evenly spread sample."""
     count = changes if full else min(samples, changes)
     return [1 + (2 * number + 1) * changes // (2 * count) for number in range(count)]
 
 
-def suggested(result: Ended) -> list[str]:
+def suggested_command(result: CommandResult) -> list[str]:
     """Return the command that an error message suggests, or an empty list."""
     match = _COMMAND.search(result.said)
     return shlex.split(match[1]) if match else []
 
 
-def followed(home: Path, command: list[str], fallback: list[str]) -> Ended:
+def follow_suggestions(home: Path, command: list[str], fallback: list[str]) -> CommandResult:
     """Run `command`, then each suggested command (or `fallback`), until one succeeds."""
     transcript = []
     for _ in range(5):
@@ -94,29 +94,29 @@ def followed(home: Path, command: list[str], fallback: list[str]) -> Ended:
         transcript.append(f"{command}: {result.code} {result.said}")
         if result.code == 0:
             return result
-        command = suggested(result) or fallback
+        command = suggested_command(result) or fallback
     raise AssertionError("no command succeeded:\n" + "\n".join(transcript))
 
 
 def test_a_restore_killed_anywhere_is_completed(home: Path, full: bool) -> None:
     """All data and keys are restored, whichever command the operator runs next."""
     source = home / "data"
-    backup, original = home / "backups" / "one", content(source, source)
+    backup, original = home / "backups" / "one", restorable_content(source, source)
     data = home / "restored"
     original_command = ["restore", "--from", str(backup), "--data", str(data)]
     uninterrupted = veltrix(home, *original_command)
-    assert (uninterrupted.code, content(data, source)) == (0, original), uninterrupted.said
+    assert (uninterrupted.code, restorable_content(data, source)) == (0, original), uninterrupted.said
     next_commands = [
         original_command,
         ["restore", "--data", str(data)],
         ["backup", str(home / "later"), "--data", str(data)],
         ["restore", "--new-keys", "--data", str(data)],
     ]
-    for turn, number in enumerate(points(uninterrupted.changes, full=full)):
+    for turn, number in enumerate(kill_points(uninterrupted.changes, full=full)):
         shutil.rmtree(data)
         assert veltrix(home, *original_command, die_at=number).code == KILLED
-        followed(home, next_commands[turn % len(next_commands)], original_command)
-        assert content(data, source) == original, f"killed before change {number}"
+        follow_suggestions(home, next_commands[turn % len(next_commands)], original_command)
+        assert restorable_content(data, source) == original, f"killed before change {number}"
         assert not (data / "restoring").exists()
 
 
@@ -125,7 +125,7 @@ def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, 
     start = ["serve", "--data", str(data)]
     uninterrupted = veltrix(tmp_path, *start)
     assert uninterrupted.code == 0, uninterrupted.said
-    for number in points(uninterrupted.changes, full=full, samples=STARTS):
+    for number in kill_points(uninterrupted.changes, full=full, samples=START_SAMPLES):
         shutil.rmtree(data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED
         retry = veltrix(tmp_path, *start)
@@ -150,7 +150,7 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     assert uninterrupted.code == 0, uninterrupted.said
     upgraded = dumps(data)
     assert upgraded != dumps(stored)
-    for number in points(uninterrupted.changes, full=full, samples=STARTS):
+    for number in kill_points(uninterrupted.changes, full=full, samples=START_SAMPLES):
         shutil.rmtree(data)
         shutil.copytree(stored, data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED
@@ -176,7 +176,7 @@ def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: P
         True,
         False,
     ), uninterrupted.said
-    for number in points(uninterrupted.changes, full=full):
+    for number in kill_points(uninterrupted.changes, full=full):
         assert veltrix(home, *original_command, die_at=number).code == KILLED
         complete = [backup for backup in backups.iterdir() if backup.suffix != ".incomplete"]
         assert complete, f"killed before change {number}: no backup is left"

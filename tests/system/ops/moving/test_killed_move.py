@@ -8,7 +8,7 @@ import asyncio
 import random
 from pathlib import Path
 
-from tests.support.moving.killed import KILLED, Ended, veltrix
+from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.moving.prepared import Cluster
 from tests.support.released.stored import RELEASES
 from veltrix.app.data_directory import DataDirectory
@@ -27,7 +27,7 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
     data.path.mkdir()
     RELEASES[-1].unpack_embedded(data.path)
 
-    async def move(die_at: int = 0) -> Ended:
+    async def move(die_at: int = 0) -> CommandResult:
         command = ("move", "--data", data.path, "--config", cluster.file)
         return await asyncio.to_thread(lambda: veltrix(tmp_path, *command, die_at=die_at))
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import httpx
 
-from tests.support.e2e.courses import a_course, goes_on
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.courses import assert_course_works, create_course
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 from tests.support.moving.prepared import Cluster
 from tests.support.site.camp import CAMP, PDF, child, family
 from veltrix.domain import limits
@@ -21,7 +21,7 @@ from veltrix.ops.rules_pin import examine_rules
 from veltrix.ops.stores import audit
 
 
-async def _lived(platform: Platform) -> tuple[str, str, dict[int, dict[str, Any]], str]:
+async def _populate_and_stop(platform: ServerProcess) -> tuple[str, str, dict[int, dict[str, Any]], str]:
     """Create confirmed, waitlisted, cancelled and erased registrations, and stop the platform.
 
     Return the API key, the event id, the responses by person number, and the export as JSON.
@@ -60,9 +60,9 @@ def _client(url: str, key: str = "") -> httpx.AsyncClient:
 
 
 async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
-    platform: Platform, cluster: Cluster
+    platform: ServerProcess, cluster: Cluster
 ) -> None:
-    key, event, orders, rows = await _lived(platform)
+    key, event, orders, rows = await _populate_and_stop(platform)
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     report = json.loads(out)
@@ -96,19 +96,19 @@ async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     assert code == 0, out + err
 
 
-async def test_move_keeps_course_bookings_and_pass_visits(platform: Platform, cluster: Cluster) -> None:
+async def test_move_keeps_course_bookings_and_pass_visits(platform: ServerProcess, cluster: Cluster) -> None:
     key = await platform.key()
-    course = await a_course(platform, key)
+    course = await create_course(platform, key)
     assert await platform.stop() == 0
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     await cluster.run("processing")
     url = await cluster.run("registration")
     async with _client(url, key) as client, _client(url) as http:
-        await goes_on(course, client, http)
+        await assert_course_works(course, client, http)
 
 
-async def test_uploaded_files_move(platform: Platform, cluster: Cluster) -> None:
+async def test_uploaded_files_move(platform: ServerProcess, cluster: Cluster) -> None:
     """A file of the largest size survives the move, and the cluster takes another."""
     content = PDF.ljust(limits.ANSWER_FILE_MAX_BYTES)
     event = await platform.open_event(await platform.key(), **CAMP)
@@ -133,7 +133,7 @@ async def test_uploaded_files_move(platform: Platform, cluster: Cluster) -> None
             assert (await http.get(path)).content == content
 
 
-async def test_the_cluster_rebuilds_the_journal(platform: Platform, cluster: Cluster) -> None:
+async def test_the_cluster_rebuilds_the_journal(platform: ServerProcess, cluster: Cluster) -> None:
     """The rebuilt journal has the same rows and passes the audit, and the rules version is not left
     pinned.
     """
@@ -154,7 +154,7 @@ async def test_the_cluster_rebuilds_the_journal(platform: Platform, cluster: Clu
     assert [result.state for result in await examine_rules(cluster.config)] == [State.OK]
 
 
-async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster: Cluster) -> None:
+async def test_the_log_is_the_same_record_by_record(platform: ServerProcess, cluster: Cluster) -> None:
     """Offsets, bytes and append times are preserved.
 
     Afterwards the topic uses the broker's timestamps again.
@@ -163,7 +163,7 @@ async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster:
     from veltrix.adapters.sqlite import SqliteLog
     from veltrix.app.engines import kafka_settings
 
-    await _lived(platform)
+    await _populate_and_stop(platform)
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     settings = kafka_settings(cluster.config, "test")
@@ -182,9 +182,9 @@ async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster:
 
 
 async def test_failed_move_leaves_the_cluster_unusable_until_it_is_resumed(
-    platform: Platform, cluster: Cluster
+    platform: ServerProcess, cluster: Cluster
 ) -> None:
-    await _lived(platform)
+    await _populate_and_stop(platform)
     database = sqlite3.connect(platform.directory / "access.db")  # the copy of this table fails
     database.execute("PRAGMA writable_schema = ON")
     database.execute("ALTER TABLE api_keys RENAME TO hidden")
@@ -207,7 +207,7 @@ async def test_failed_move_leaves_the_cluster_unusable_until_it_is_resumed(
 
 
 async def test_move_refuses_a_running_or_missing_source_and_an_unsuitable_target(
-    platform: Platform, cluster: Cluster, tmp_path: Path
+    platform: ServerProcess, cluster: Cluster, tmp_path: Path
 ) -> None:
     code, _, err = await cluster.veltrix("move", "--data", str(platform.directory))
     assert (code, "in use by process" in err) == (3, True), err

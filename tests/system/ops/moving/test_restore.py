@@ -50,11 +50,11 @@ from veltrix.ports.settings import SettingsDocument
 from veltrix.processing.service import ProcessingService
 
 
-def _silent(title: str, done: int, total: int) -> None:
+def _ignore_progress(title: str, done: int, total: int) -> None:
     """Discard a progress report."""
 
 
-class Engines:
+class EngineClients:
     """Direct connections to a cluster's log, ledger, vault and etcd, with the services' database roles."""
 
     def __init__(self, cluster: Cluster, etcd: EtcdClient, log: Log, stack: AsyncExitStack) -> None:
@@ -62,7 +62,7 @@ class Engines:
         self.etcd = etcd
         self.log = log
         self.stack = stack
-        self.asked = 0
+        self.command_count = 0
 
     async def ledger(self, role: str = "veltrix_processing") -> PostgresLedger:
         return PostgresLedger(await opened_postgres(self.cluster.config, "test", role, self.stack))
@@ -70,10 +70,10 @@ class Engines:
     async def vault(self, role: str) -> PostgresVault:
         return PostgresVault(await opened_postgres(self.cluster.config, "test", role, self.stack, vault=True))
 
-    async def ask(self, body: Command, event: str = "", name: str = "") -> int:
+    async def append_command(self, body: Command, event: str = "", name: str = "") -> int:
         """Append a command to partition 0; returns its offset."""
-        identity = command_id([name or f"{id(self)}/{self.asked}", str(self.asked)])
-        self.asked += 1
+        identity = command_id([name or f"{id(self)}/{self.command_count}", str(self.command_count)])
+        self.command_count += 1
         now_ms = SystemClock().now_ms()
         envelope = Envelope(identity, ORGANIZER, event, body, Actor.ORGANIZER, now_ms, "f")
         if isinstance(body, Register):
@@ -88,7 +88,9 @@ class Engines:
         """Append a registration, and return the id of the key that encrypts its personal data."""
         vault = await self.vault("veltrix_registration")
         ((key_id, _),) = await vault.reserve(1)
-        await self.ask(Register(person, EncryptedPayload(key_id, "", 1, b"sealed"), ("std",), 1), event)
+        await self.append_command(
+            Register(person, EncryptedPayload(key_id, "", 1, b"sealed"), ("std",), 1), event
+        )
         return key_id
 
     async def decide(self) -> dict[int, str]:
@@ -126,23 +128,23 @@ class Engines:
     async def event(self, name: str) -> str:
         """Create an event, append the command that opens it, and return its id."""
         ((hash_key, _),) = await (await self.vault("veltrix_registration")).reserve(1)
-        await self.ask(CreateEvent(event_spec(), hash_key), name=name)
+        await self.append_command(CreateEvent(event_spec(), hash_key), name=name)
         assert await self.decide() == {}
         (row,) = await self.cluster.sql("SELECT id FROM ledger.events")
-        await self.ask(OpenEvent(), str(row[0]))
+        await self.append_command(OpenEvent(), str(row[0]))
         return str(row[0])
 
 
 @asynccontextmanager
-async def engines(cluster: Cluster) -> AsyncIterator[Engines]:
+async def connect_engines(cluster: Cluster) -> AsyncIterator[EngineClients]:
     async with AsyncExitStack() as stack:
         etcd = await opened_etcd(cluster.config, stack)
         postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", stack)
         log, _ = await opened_log(cluster.config, "test", postgres, stack)
-        yield Engines(cluster, etcd, log, stack)
+        yield EngineClients(cluster, etcd, log, stack)
 
 
-async def _maintain(cluster: Cluster, *statements: str) -> None:
+async def _execute_as_superuser(cluster: Cluster, *statements: str) -> None:
     connection = await asyncpg.connect(
         host=cluster.server.host, port=cluster.server.port, user=cluster.server.superuser, database="postgres"
     )
@@ -153,9 +155,9 @@ async def _maintain(cluster: Cluster, *statements: str) -> None:
         await connection.close()
 
 
-async def _copied(cluster: Cluster, source: str, target: str) -> None:
+async def _copy_database(cluster: Cluster, source: str, target: str) -> None:
     """Replace `target` with a copy of `source`, to simulate a backup or a restore."""
-    await _maintain(
+    await _execute_as_superuser(
         cluster,
         f"DROP DATABASE IF EXISTS {target} WITH (FORCE)",
         f"CREATE DATABASE {target} TEMPLATE {source} OWNER veltrix_owner",
@@ -202,32 +204,32 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
     `veltrix restore` reproduces those facts exactly, and holds their notices.
     """
     name = cluster.config.postgres.database
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         event = await clients.event("a")
         await clients.register(event, "anna")
         assert await clients.decide() == {}
-    await _copied(cluster, name, f"{name}_backup")
-    async with engines(cluster) as clients:
+    await _copy_database(cluster, name, f"{name}_backup")
+    async with connect_engines(cluster) as clients:
         for person in ("berta", "carla"):
             await clients.register(event, person)
         assert await clients.decide() == {}
         facts = await _rows(cluster)
-    await _copied(cluster, f"{name}_backup", name)
+    await _copy_database(cluster, f"{name}_backup", name)
     await prepare(cluster.config, {})
     assert len(await _rows(cluster)) == len(facts) - 2
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         assert "veltrix restore" in (await clients.decide())[0]
         feed = await KafkaFeed.open(kafka_settings(cluster.config, "test"), listen=False)
         clients.stack.push_async_callback(feed.close)
         intake = LogCheck(clients.log, await clients.ledger("veltrix_registration"), feed)
         await intake.check()
         assert "veltrix restore" in intake.halted[0]
-    report = await restore(cluster.config, _silent)
+    report = await restore(cluster.config, _ignore_progress)
     assert (report.passed, report.audit, report.decided) == (True, "PASS", {0: 2, 1: 0}), report
     assert report.compared == 2
     restored = await _rows(cluster)
     assert [row for row in restored if row in facts] == facts, "the restore's own facts follow"
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         postgres = await opened_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
         notices = PostgresNotices(postgres)
         last = len(facts)
@@ -240,54 +242,54 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
         assert await clients.decide() == {}
     assert await held_notices(cluster.config, None) == 1
     assert await held_notices(cluster.config, True) == 1
-    await _maintain(cluster, f"DROP DATABASE {name}_backup")
+    await _execute_as_superuser(cluster, f"DROP DATABASE {name}_backup")
 
 
 async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_again(cluster: Cluster) -> None:
     vault = cluster.config.postgres.vault_database
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         event = await clients.event("v")
         anna, berta = await clients.register(event, "anna"), await clients.register(event, "berta")
         assert await clients.decide() == {}
-    await _copied(cluster, vault, f"{vault}_backup")
-    async with engines(cluster) as clients:
-        await clients.ask(ErasePerson("anna"), event)
+    await _copy_database(cluster, vault, f"{vault}_backup")
+    async with connect_engines(cluster) as clients:
+        await clients.append_command(ErasePerson("anna"), event)
         assert await clients.decide() == {}
         keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
         await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
-    await _copied(cluster, f"{vault}_backup", vault)
+    await _copy_database(cluster, f"{vault}_backup", vault)
     await prepare(cluster.config, {})
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
         assert len(await keys.keys([anna, berta])) == 2
         with pytest.raises(Mismatch, match="veltrix restore"):
             await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
-    report = await restore(cluster.config, _silent)
+    report = await restore(cluster.config, _ignore_progress)
     assert (report.passed, report.erasures) == (True, 1)
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
         await refuse_remembered(await clients.ledger("veltrix_notification"), keys, 2)
-    await _maintain(cluster, f"DROP DATABASE {vault}_backup")
+    await _execute_as_superuser(cluster, f"DROP DATABASE {vault}_backup")
 
 
 async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
     cluster: Cluster, kafka_broker: str
 ) -> None:
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         event = await clients.event("n")
         await clients.register(event, "anna")
         assert await clients.decide() == {}
     await _delete_topics(kafka_broker, kafka_settings(cluster.config, "test").commands)
     assert "restore --new-log" in (await prepare(cluster.config, {}))["etcd"][-1]
     with pytest.raises(Mismatch, match="restore --new-log"):
-        async with engines(cluster):
+        async with connect_engines(cluster):
             raise AssertionError("the log was opened")
-    report = await adopt_log(cluster.config, _silent)
+    report = await adopt_log(cluster.config, _ignore_progress)
     assert report.generation == 1
     assert await prepare(cluster.config, {})
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         assert clients.log.identity.generation == 1
         _, end = await clients.log.bounds(0)  # after the restore's own commands
         assert end > first_offset(1)
@@ -298,22 +300,22 @@ async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
     (row,) = await cluster.sql("SELECT next_offset FROM ledger.partitions WHERE partition = 0")
     assert row == (end + 1,)
     with pytest.raises(Mismatch, match="belongs to this ledger"):
-        await adopt_log(cluster.config, _silent)
+        await adopt_log(cluster.config, _ignore_progress)
 
 
 async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
     cluster: Cluster, etcd_server: str, engine_tools: Tools
 ) -> None:
     """The restored etcd issues ownership terms below those in the ledger."""
-    async with engines(cluster) as clients:
-        await clients.ask(CreateEvent(event_spec(), "key_hash"))
+    async with connect_engines(cluster) as clients:
+        await clients.append_command(CreateEvent(event_spec(), "key_hash"))
         assert await clients.decide() == {}
         with directory_for("etcd-restored") as directory:
             snapshot = directory / "snapshot"
             _etcdctl(engine_tools, etcd_server, "snapshot", "save", str(snapshot))
             for number in range(200):  # advance etcd's revision past the snapshot
                 await clients.etcd.run(clients.etcd.txn, [], [put(f"{clients.etcd.prefix}/{number}", b"")])
-            await clients.ask(OpenEvent(), "evt_nobody")
+            await clients.append_command(OpenEvent(), "evt_nobody")
             assert await clients.decide() == {}
             port, peer = free_port(), free_port()
             member = etcd_engine.EtcdMember("etcd", "127.0.0.1", port, peer, directory)
@@ -327,8 +329,8 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                 server.wait_until(lambda: answers_http(f"http://{member.address}/health"), "etcd")
                 restored: Any = replace(cluster.config.etcd, endpoints=(member.address,))
                 older = replace(cluster, config=replace(cluster.config, etcd=restored))
-                async with engines(older) as restored_clients:
-                    await restored_clients.ask(OpenEvent(), "evt_nobody")
+                async with connect_engines(older) as restored_clients:
+                    await restored_clients.append_command(OpenEvent(), "evt_nobody")
                     failure = (await restored_clients.decide())[0]
                     assert "veltrix cluster epoch raise --to 2" in failure
                     assert await restored_clients.etcd.run(raise_epoch, restored_clients.etcd, 2) == 2
@@ -353,7 +355,7 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
         await _until_listed(organizer, "/v1/jobs", '"status":"done"')
     assert len(await _rows(cluster, vault=True)) < 10, "registration has released its unused keys"
     for name in databases:
-        await _copied(cluster, name, f"{name}_backup")
+        await _copy_database(cluster, name, f"{name}_backup")
     lost_since = datetime.now(UTC)
     async with _serving(cluster, key) as (url, organizer):
         newer_event = await open_event(url, key, "newer")
@@ -361,8 +363,8 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
         for email in ("greta@example.org", "person1@example.org"):
             (await organizer.post(f"/v1/events/{event}/erasures", json={"email": email})).raise_for_status()
     for name in databases:
-        await _copied(cluster, f"{name}_backup", name)
-        await _maintain(cluster, f"DROP DATABASE {name}_backup")
+        await _copy_database(cluster, f"{name}_backup", name)
+        await _execute_as_superuser(cluster, f"DROP DATABASE {name}_backup")
     code, out, err = await cluster.veltrix("restore", "--json")
     assert code == 0, out + err
     report = json.loads(out)
@@ -390,12 +392,12 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
         await _until_listed(organizer, "/v1/jobs", '"status":"done"')
     databases = database, cluster.config.postgres.vault_database
     for name in databases:
-        await _copied(cluster, name, f"{name}_backup")
+        await _copy_database(cluster, name, f"{name}_backup")
     async with _serving(cluster, key) as (_, organizer):
         (await organizer.post(f"{event}/erasures", json={"email": "greta@example.org"})).raise_for_status()
     for name in databases:
-        await _copied(cluster, f"{name}_backup", name)
-        await _maintain(cluster, f"DROP DATABASE {name}_backup")
+        await _copy_database(cluster, f"{name}_backup", name)
+        await _execute_as_superuser(cluster, f"DROP DATABASE {name}_backup")
 
     def interrupt_after_the_replay(step: str, _done: int, _total: int) -> None:
         if step == "Decrypting":
@@ -413,7 +415,7 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
     key, topics = await cluster.key(), kafka_settings(cluster.config, "test")
     assert (await cluster.veltrix("cluster", "settings", "set", "processing.rules_version=12"))[0] == 0
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
     async with _serving(cluster, key) as (url, organizer):
         event = await open_event(url, key)
@@ -421,7 +423,7 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
         body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats}
         people = f"/v1/events/{event}/registrations"
         (await organizer.post(people, json=body, headers={"idempotency-key": "a" * 32})).raise_for_status()
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         await _empty_etcd(clients.etcd)
     await _delete_topics(kafka_broker, topics.commands, topics.facts, topics.replies)
     await prepare(cluster.config, {})
@@ -442,7 +444,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
 
     The new epoch exceeds the ledger's.
     """
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
         event = await clients.event("e")
         in_etcd, pinned = (
@@ -465,7 +467,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
             await in_etcd.set(SettingsDocument(2))
             assert (await next_change).version == 2
     assert json.loads((await cluster.veltrix("cluster", "epoch", "raise", "--json"))[1]) == {"epoch": 6}
-    async with engines(cluster) as clients:
+    async with connect_engines(cluster) as clients:
         await clients.register(event, "anna")
         assert await clients.decide() == {}
 

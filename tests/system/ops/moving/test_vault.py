@@ -8,7 +8,7 @@ from tests.support.invoices.business import ADDRESS, SELLER, TAXED
 from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 
 
-async def invoiced_order(platform):
+async def create_invoiced_order(platform):
     """Return a new registration that has an invoice, and an API key."""
     _, created = await platform.run(
         *("key", "create", "--organizer", "acme", "--json"),
@@ -28,7 +28,7 @@ async def invoiced_order(platform):
 
 async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
     """The audit fails until the key is recovered. Recovery is refused while the platform runs."""
-    registration, key = await invoiced_order(platform)
+    registration, key = await create_invoiced_order(platform)
     [invoice] = registration.invoices
     _, output = await platform.run("backup", str(tmp_path / "backups"), "--json")
     recover = "vault", "recover", "--from", json.loads(output)["directory"]
@@ -54,7 +54,7 @@ async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
 
 async def test_an_invoice_but_no_person_is_recovered_in_a_cluster(platform, cluster):
     """The backup is a second database on the vault's server."""
-    registration, _ = await invoiced_order(platform)
+    registration, _ = await create_invoiced_order(platform)
     await platform.stop()
     assert (await cluster.veltrix("move", "--data", str(platform.directory)))[0] == 0
     vault = cluster.config.postgres.vault_database

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 
-from tests.support.e2e.running import Platform
+from tests.support.e2e.running import ServerProcess
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.preflight.fitting import codes, configured
 from tests.support.preflight.loopback import LOOPBACK
@@ -15,7 +15,7 @@ from veltrix.ops.preflight import examine
 
 
 async def test_single_machine_is_fit_for_production_only_with_a_recent_backup(tmp_path):
-    platform = Platform(tmp_path / "data")
+    platform = ServerProcess(tmp_path / "data")
     await platform.start()
     await platform.stop()
     (tmp_path / "data").chmod(0o700)

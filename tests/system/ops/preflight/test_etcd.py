@@ -9,7 +9,7 @@ import pytest
 from tests.support.conformance.certificates import Authority
 from tests.support.conformance.etcd_cluster import etcd_cluster
 from tests.support.engines import answers_http, directory_for, free_port, listens, running, unavailable
-from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.patroni import patroni_of
 from veltrix.adapters.etcd import EtcdClient
 from veltrix.adapters.etcd.client import put
@@ -20,16 +20,16 @@ from veltrix.lab.cluster.tools import EngineMissing
 from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 
 
-def near(endpoint, **variables):
+def local_config(endpoint, **variables):
     """Return a configuration for a local etcd, by default without TLS or login."""
     plain = {"etcd_ca_file": None, "etcd_username": None, "etcd_password": None}
     return configured(**(plain | {"etcd_endpoints": endpoint} | variables)).config
 
 
 async def test_single_member_is_the_only_finding_about_a_healthy_etcd(etcd_server):
-    config = near(etcd_server)
+    config = local_config(etcd_server)
     inspection = await inspect_etcd(etcd_settings(config))
-    assert about(judge_etcd(config, inspection), "etcd_members") == ["members of etcd: 1"]
+    assert describe_findings(judge_etcd(config, inspection), "etcd_members") == ["members of etcd: 1"]
     assert codes(judge_etcd(config, inspection)) == {"etcd_members"}
     (server,) = inspection.servers
     assert server.version.startswith("3.")
@@ -39,13 +39,13 @@ async def test_single_member_is_the_only_finding_about_a_healthy_etcd(etcd_serve
 
 
 async def test_unreachable_endpoint_is_reported_and_the_other_is_still_checked(etcd_server):
-    config = near(f"127.0.0.1:{free_port()},{etcd_server}")
+    config = local_config(f"127.0.0.1:{free_port()},{etcd_server}")
     findings = list(judge_etcd(config, await inspect_etcd(etcd_settings(config))))
     assert codes(findings) == {"etcd_unreachable", "etcd_members"}
 
 
 async def test_inspection_does_not_change_the_etcd_revision(etcd_server):
-    config = near(etcd_server)
+    config = local_config(etcd_server)
     await inspect_etcd(etcd_settings(config))
     client = await EtcdClient.open(etcd_settings(config))
     before = client.revision().revision
@@ -55,7 +55,7 @@ async def test_inspection_does_not_change_the_etcd_revision(etcd_server):
 
 
 @pytest.fixture(scope="module")
-def sleepy_etcd(engine_tools):
+def slow_election_etcd(engine_tools):
     """A member whose elections take five seconds."""
     with directory_for("etcd") as directory:
         member = etcd.EtcdMember("etcd", "127.0.0.1", free_port(), free_port(), directory)
@@ -71,11 +71,11 @@ def sleepy_etcd(engine_tools):
             yield member.address
 
 
-async def test_minimum_lease_above_the_configured_ttl_is_reported(sleepy_etcd):
+async def test_minimum_lease_above_the_configured_ttl_is_reported(slow_election_etcd):
     """etcd derives its minimum lease from the election timeout."""
-    config = near(sleepy_etcd, etcd_call_timeout="1 s")
+    config = local_config(slow_election_etcd, etcd_call_timeout="1 s")
     findings = list(judge_etcd(config, await inspect_etcd(etcd_settings(config))))
-    assert about(findings, "lease_ttl") == [
+    assert describe_findings(findings, "lease_ttl") == [
         "the shortest lease that etcd grants, against etcd.lease_ttl: 8 s against 2 s"
     ]
 
@@ -91,14 +91,14 @@ async def test_etcd_with_tls_is_inspected_only_with_a_client_certificate(engine_
             cluster.processes[0].wait_until(lambda: listens("127.0.0.1", cluster.members[0].port), "etcd")
             ca_settings = {"etcd_ca_file": str(authority.file)}
             client_settings = {"etcd_certificate_file": str(client), "etcd_key_file": str(client_key)}
-            config = near(cluster.endpoints[0], **ca_settings, **client_settings)
+            config = local_config(cluster.endpoints[0], **ca_settings, **client_settings)
             inspection = await inspect_etcd(etcd_settings(config))
             for _ in range(40):  # it listens before it has elected itself
                 if "etcd_unreachable" not in codes(judge_etcd(config, inspection)):
                     break
                 await asyncio.sleep(0.25)
                 inspection = await inspect_etcd(etcd_settings(config))
-            without_certificate = near(cluster.endpoints[0], **ca_settings)
+            without_certificate = local_config(cluster.endpoints[0], **ca_settings)
             failed_inspection = await inspect_etcd(etcd_settings(without_certificate))
     except EngineMissing as missing:
         unavailable(missing)
@@ -109,12 +109,12 @@ async def test_etcd_with_tls_is_inspected_only_with_a_client_certificate(engine_
 
 
 async def test_patroni_settings_are_checked_only_for_the_configured_hosts(etcd_server):
-    config = near(etcd_server, postgres_hosts="pg-1:5432,pg-2:5432")
+    config = local_config(etcd_server, postgres_hosts="pg-1:5432,pg-2:5432")
     client = await EtcdClient.open(etcd_settings(config))
     patroni_keys = patroni_of(synchronous_mode=False).patroni or {}
     client.txn([], [put(key, value) for key, value in patroni_keys.items()])
     await client.close()
     inspection = await inspect_etcd(etcd_settings(config))
     assert codes(judge_patroni(config, inspection)) == {"asynchronous"}
-    other_hosts = near(etcd_server, postgres_hosts="other-1:5432,other-2:5432")
+    other_hosts = local_config(etcd_server, postgres_hosts="other-1:5432,other-2:5432")
     assert codes(judge_patroni(other_hosts, inspection)) == set()

@@ -10,7 +10,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from tests.support.engines import directory_for, free_port, listens, running, unavailable
-from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import codes, configured, describe_findings
 from veltrix.adapters.kafka import prepare_topics
 from veltrix.adapters.kafka.inspection import inspect_kafka
 from veltrix.adapters.kafka.topics import Admin, wanted_settings
@@ -21,11 +21,11 @@ from veltrix.ops.cluster_files.kafka import KafkaNode
 from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 from veltrix.ops.preflight.kafka import judge_kafka
 
-LOOK_S = 10.0
-ONE_BROKER = {"kafka_brokers", "min_insync_default", "replication"}
+INSPECT_TIMEOUT_S = 10.0
+SINGLE_BROKER_FINDINGS = {"kafka_brokers", "min_insync_default", "replication"}
 
 
-def near(broker, **variables):
+def local_config(broker, **variables):
     """Return a configuration for a single local broker without TLS or login."""
     plain = {"kafka_security": "plaintext", "kafka_username": None, "kafka_password": None}
     single_node = {"kafka_replication": "1", "kafka_min_insync": "1", "log_partitions": "3"}
@@ -35,12 +35,12 @@ def near(broker, **variables):
     ).config
 
 
-async def found_at(config):
+async def findings_for(config):
     settings = kafka_settings(config, "veltrix-test")
-    return list(judge_kafka(config, settings, await inspect_kafka(settings, LOOK_S)))
+    return list(judge_kafka(config, settings, await inspect_kafka(settings, INSPECT_TIMEOUT_S)))
 
 
-async def prepared(config):
+async def create_topics(config):
     """Create the configuration's topics, as `veltrix cluster prepare` does."""
     await prepare_topics(
         kafka_settings(config, "veltrix-test"),
@@ -52,15 +52,15 @@ async def prepared(config):
 
 
 async def test_prepared_topics_have_only_single_broker_findings(kafka_broker):
-    config = near(kafka_broker, kafka_topic_prefix="fit")
-    await prepared(config)
-    assert codes(await found_at(config)) <= ONE_BROKER
-    assert "kafka_brokers" in codes(await found_at(config))
+    config = local_config(kafka_broker, kafka_topic_prefix="fit")
+    await create_topics(config)
+    assert codes(await findings_for(config)) <= SINGLE_BROKER_FINDINGS
+    assert "kafka_brokers" in codes(await findings_for(config))
 
 
 async def test_missing_topics_are_reported_with_the_prepare_command(kafka_broker):
-    findings = await found_at(near(kafka_broker, kafka_topic_prefix="nowhere"))
-    assert len(about(findings, "topic_missing")) == 3
+    findings = await findings_for(local_config(kafka_broker, kafka_topic_prefix="nowhere"))
+    assert len(describe_findings(findings, "topic_missing")) == 3
     assert "veltrix cluster prepare" in next(
         finding.remedy for finding in findings if finding.code == "topic_missing"
     )
@@ -78,7 +78,7 @@ async def test_missing_topics_are_reported_with_the_prepare_command(kafka_broker
     ],
 )
 async def test_unsafe_command_topic_setting_is_reported_with_its_value(kafka_broker, setting, value, code):
-    config = near(kafka_broker, kafka_topic_prefix=f"odd-{code}-{len(value)}")
+    config = local_config(kafka_broker, kafka_topic_prefix=f"odd-{code}-{len(value)}")
     settings = kafka_settings(config, "veltrix-test")
     wanted = wanted_settings(settings, 1)[settings.commands] | {setting: value}
     admin = Admin(settings)
@@ -86,35 +86,39 @@ async def test_unsafe_command_topic_setting_is_reported_with_its_value(kafka_bro
     for name, topic_config in (wanted_settings(settings, 1) | {settings.commands: wanted}).items():
         await admin.create(name, counts[name], 1, topic_config)
     await admin.settled(counts)
-    findings = await found_at(config)
-    assert codes(findings) - ONE_BROKER == {code}
-    assert about(findings, code)[0].startswith(f"{setting} of {settings.commands}: {value}")
+    findings = await findings_for(config)
+    assert codes(findings) - SINGLE_BROKER_FINDINGS == {code}
+    assert describe_findings(findings, code)[0].startswith(f"{setting} of {settings.commands}: {value}")
 
 
 async def test_partition_count_that_differs_from_the_configuration_is_reported(kafka_broker):
-    config = near(kafka_broker, kafka_topic_prefix="counted")
-    await prepared(config)
-    expects_more = near(kafka_broker, kafka_topic_prefix="counted", log_partitions="4")
-    assert about(await found_at(expects_more), "topic_shape") == [
+    config = local_config(kafka_broker, kafka_topic_prefix="counted")
+    await create_topics(config)
+    expects_more = local_config(kafka_broker, kafka_topic_prefix="counted", log_partitions="4")
+    assert describe_findings(await findings_for(expects_more), "topic_shape") == [
         "partitions of counted.commands: 3; the configuration says 4",
         "partitions of counted.facts: 3; the configuration says 4",
     ]
-    expects_fewer = near(kafka_broker, kafka_topic_prefix="counted", kafka_reply_partitions="1")
-    assert len(about(await found_at(expects_fewer), "topic_shape")) == 1
+    expects_fewer = local_config(kafka_broker, kafka_topic_prefix="counted", kafka_reply_partitions="1")
+    assert len(describe_findings(await findings_for(expects_fewer), "topic_shape")) == 1
 
 
 async def test_replication_below_the_configured_level_is_reported(kafka_broker):
-    config = near(kafka_broker, kafka_topic_prefix="alone")
-    await prepared(config)
-    replicated = near(kafka_broker, kafka_topic_prefix="alone", kafka_replication="3", kafka_min_insync="2")
-    findings = await found_at(replicated)
-    assert "min.insync.replicas of alone.commands: 1; should be 2" in about(findings, "min_insync")
-    assert "copies of alone.commands: 1" in about(findings, "replication")
-    assert len(about(findings, "min_insync_default")) == 1
+    config = local_config(kafka_broker, kafka_topic_prefix="alone")
+    await create_topics(config)
+    replicated = local_config(
+        kafka_broker, kafka_topic_prefix="alone", kafka_replication="3", kafka_min_insync="2"
+    )
+    findings = await findings_for(replicated)
+    assert "min.insync.replicas of alone.commands: 1; should be 2" in describe_findings(
+        findings, "min_insync"
+    )
+    assert "copies of alone.commands: 1" in describe_findings(findings, "replication")
+    assert len(describe_findings(findings, "min_insync_default")) == 1
 
 
 @pytest.fixture(scope="module")
-def careless_broker(engine_tools):
+def misconfigured_broker(engine_tools):
     """A broker with topic auto-creation, unclean elections, a long session timeout and an open listener."""
     with directory_for("kafka") as directory:
         node = KafkaNode(1, "127.0.0.1", free_port(), free_port(), directory)
@@ -147,17 +151,19 @@ def careless_broker(engine_tools):
             yield node.address
 
 
-async def test_each_unsafe_broker_setting_is_reported(careless_broker):
-    config = near(careless_broker)
-    await prepared(config)
-    findings = await found_at(config)
-    assert codes(findings) - ONE_BROKER == {
+async def test_each_unsafe_broker_setting_is_reported(misconfigured_broker):
+    config = local_config(misconfigured_broker)
+    await create_topics(config)
+    findings = await findings_for(config)
+    assert codes(findings) - SINGLE_BROKER_FINDINGS == {
         "auto_create",
         "unclean_election",
         "kafka_session",
         "kafka_listener",
     }
-    assert "CLIENT://0.0.0.0:" in about(findings, "kafka_listener")[0]
-    assert "CONTROLLER" not in about(findings, "kafka_listener")[0]
-    short_timeout = near(careless_broker, kafka_delivery_timeout="8 s")
-    assert "9000 ms against 8 s" in about(await found_at(short_timeout), "delivery_timeout")[0]
+    assert "CLIENT://0.0.0.0:" in describe_findings(findings, "kafka_listener")[0]
+    assert "CONTROLLER" not in describe_findings(findings, "kafka_listener")[0]
+    short_timeout = local_config(misconfigured_broker, kafka_delivery_timeout="8 s")
+    assert (
+        "9000 ms against 8 s" in describe_findings(await findings_for(short_timeout), "delivery_timeout")[0]
+    )

@@ -9,16 +9,22 @@ from dataclasses import replace
 import asyncpg
 import pytest
 
-from tests.support.preflight.fitting import about, codes, configured
-from tests.support.preflight.postgres import judged
+from tests.support.preflight.fitting import codes, configured, describe_findings
+from tests.support.preflight.postgres import postgres_findings
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.inspection import inspect_servers
 from veltrix.ops.preflight.postgres import judge_pools, judge_postgres, processes_seen
 
-LOOK_S = 10.0
+INSPECT_TIMEOUT_S = 10.0
 DATABASE = "readiness"
 # The test server has no standby, runs without fsync, and uses default timeouts.
-OF_THE_SERVER = {"single_replica", "asynchronous", "postgres_fsync", "tcp_keepalives", "wal_sender_timeout"}
+TEST_SERVER_FINDINGS = {
+    "single_replica",
+    "asynchronous",
+    "postgres_fsync",
+    "tcp_keepalives",
+    "wal_sender_timeout",
+}
 
 
 @pytest.fixture
@@ -50,24 +56,26 @@ async def altered(settings, statement, undo):
         await connection.close()
 
 
-async def found_at(settings):
-    return list(judge_postgres(await inspect_servers(settings, LOOK_S), "ledger"))
+async def findings_for(settings):
+    return list(judge_postgres(await inspect_servers(settings, INSPECT_TIMEOUT_S), "ledger"))
 
 
 async def test_superuser_and_owner_are_reported_as_powerful_but_service_roles_are_not(settings):
     for role in ("registration", "processing", "notification", "audit"):
-        findings = await found_at(replace(settings, user=f"veltrix_{role}"))
+        findings = await findings_for(replace(settings, user=f"veltrix_{role}"))
         assert "powerful_role" not in codes(findings), role
-    assert about(await found_at(settings), "powerful_role") == ["the role postgres (ledger): superuser"]
-    owner = await found_at(replace(settings, user="veltrix_owner"))
-    assert about(owner, "powerful_role") == ["the role veltrix_owner (ledger): owner"]
+    assert describe_findings(await findings_for(settings), "powerful_role") == [
+        "the role postgres (ledger): superuser"
+    ]
+    owner = await findings_for(replace(settings, user="veltrix_owner"))
+    assert describe_findings(owner, "powerful_role") == ["the role veltrix_owner (ledger): owner"]
 
 
 async def test_service_role_with_createrole_is_reported(settings):
     role = "veltrix_notification"
     async with altered(settings, f"ALTER ROLE {role} CREATEROLE", f"ALTER ROLE {role} NOCREATEROLE"):
-        findings = await found_at(replace(settings, user=role))
-    assert about(findings, "powerful_role") == [f"the role {role} (ledger): createrole"]
+        findings = await findings_for(replace(settings, user=role))
+    assert describe_findings(findings, "powerful_role") == [f"the role {role} (ledger): createrole"]
 
 
 async def test_superuser_session_of_a_service_is_visible_to_the_audit_role(settings):
@@ -80,19 +88,23 @@ async def test_superuser_session_of_a_service_is_visible_to_the_audit_role(setti
         server_settings={"application_name": "veltrix-processing:0123456789ab"},
     )
     try:
-        findings = await found_at(replace(settings, user="veltrix_audit"))
+        findings = await findings_for(replace(settings, user="veltrix_audit"))
     finally:
         await session.close()
-    assert "sessions of Veltrix (ledger): as postgres, a superuser" in about(findings, "powerful_role")
+    assert "sessions of Veltrix (ledger): as postgres, a superuser" in describe_findings(
+        findings, "powerful_role"
+    )
 
 
 async def test_single_asynchronous_server_without_fsync_is_reported(settings):
-    findings = await found_at(replace(settings, user="veltrix_registration"))
-    assert codes(findings) - {"role_timeouts"} == OF_THE_SERVER
-    assert about(findings, "single_replica") == ["servers of PostgreSQL (ledger): 1"]
-    assert any("synchronous_standby_names" in message for message in about(findings, "asynchronous"))
-    assert any(message.endswith(": off") for message in about(findings, "asynchronous"))
-    assert {message.partition(" ")[0] for message in about(findings, "postgres_fsync")} == {
+    findings = await findings_for(replace(settings, user="veltrix_registration"))
+    assert codes(findings) - {"role_timeouts"} == TEST_SERVER_FINDINGS
+    assert describe_findings(findings, "single_replica") == ["servers of PostgreSQL (ledger): 1"]
+    assert any(
+        "synchronous_standby_names" in message for message in describe_findings(findings, "asynchronous")
+    )
+    assert any(message.endswith(": off") for message in describe_findings(findings, "asynchronous"))
+    assert {message.partition(" ")[0] for message in describe_findings(findings, "postgres_fsync")} == {
         "fsync",
         "full_page_writes",
     }
@@ -101,19 +113,19 @@ async def test_single_asynchronous_server_without_fsync_is_reported(settings):
 async def test_role_that_overrides_synchronous_commit_is_reported(settings):
     weak = "ALTER ROLE veltrix_registration SET synchronous_commit = 'local'"
     async with altered(settings, weak, "ALTER ROLE veltrix_registration RESET synchronous_commit"):
-        findings = await found_at(settings)
+        findings = await findings_for(settings)
     assert any(
         "for veltrix_registration" in message and "local" in message
-        for message in about(findings, "asynchronous")
+        for message in describe_findings(findings, "asynchronous")
     )
 
 
 async def test_role_is_reported_until_it_has_a_statement_timeout(settings):
     set_timeout = "ALTER ROLE veltrix_audit SET statement_timeout = '60s'"
-    before = about(await found_at(settings), "role_timeouts")
+    before = describe_findings(await findings_for(settings), "role_timeouts")
     assert "veltrix_audit" in before[0]
     async with altered(settings, set_timeout, "ALTER ROLE veltrix_audit RESET statement_timeout"):
-        after = about(await found_at(settings), "role_timeouts")
+        after = describe_findings(await findings_for(settings), "role_timeouts")
     assert "veltrix_audit" not in after[0]
     assert "veltrix_processing" in after[0]
 
@@ -121,35 +133,35 @@ async def test_role_is_reported_until_it_has_a_statement_timeout(settings):
 async def test_two_hour_tcp_keepalive_is_reported(settings):
     reset = "ALTER DATABASE readiness RESET tcp_keepalives_idle"
     async with altered(settings, "ALTER DATABASE readiness SET tcp_keepalives_idle = 7200", reset):
-        findings = await found_at(settings)
-    assert about(findings, "tcp_keepalives")[0].endswith("7200 s")
+        findings = await findings_for(settings)
+    assert describe_findings(findings, "tcp_keepalives")[0].endswith("7200 s")
 
 
 async def test_missing_database_is_reported_and_the_server_is_still_checked(settings):
-    findings = await found_at(replace(settings, database="not_prepared"))
+    findings = await findings_for(replace(settings, database="not_prepared"))
     assert "database_missing" in codes(findings)
     assert codes(findings) >= {"single_replica", "asynchronous"}
 
 
 async def test_refused_login_is_reported_with_the_servers_message(settings):
-    findings = await found_at(replace(settings, user="veltrix_nobody"))
-    assert 'role "veltrix_nobody" does not exist' in about(findings, "postgres_unreachable")[0]
+    findings = await findings_for(replace(settings, user="veltrix_nobody"))
+    assert 'role "veltrix_nobody" does not exist' in describe_findings(findings, "postgres_unreachable")[0]
     assert "postgres_primary" in codes(findings)
 
 
 async def test_pools_that_together_exceed_max_connections_are_reported(settings):
     config = configured(postgres_pool_max="8").config
-    servers = await inspect_servers(settings, LOOK_S)
+    servers = await inspect_servers(settings, INSPECT_TIMEOUT_S)
     assert codes(judge_pools(config, servers, servers, 2)) == set()
     findings = list(judge_pools(config, servers, servers, 20))
     assert (
         "less 3 reserved, against 320 (20 processes × 2 databases × postgres.pool_max 8)"
-        in (about(findings, "pools")[0])
+        in (describe_findings(findings, "pools")[0])
     )
     large_pools = configured(postgres_pool_max="300").config
     assert (
         "against 300 (1 processes × 1 databases"
-        in about(judge_pools(large_pools, servers, (), None), "pools")[0]
+        in describe_findings(judge_pools(large_pools, servers, (), None), "pools")[0]
     )
 
 
@@ -163,14 +175,19 @@ async def test_processes_are_counted_by_their_sessions(settings):
     try:
         for pool in pools:
             await asyncio.gather(pool.check(), pool.check())
-        ledger = await inspect_servers(settings, LOOK_S)
-        vault = await inspect_servers(replace(settings, database=f"{settings.database}_vault"), LOOK_S)
+        ledger = await inspect_servers(settings, INSPECT_TIMEOUT_S)
+        vault = await inspect_servers(
+            replace(settings, database=f"{settings.database}_vault"), INSPECT_TIMEOUT_S
+        )
     finally:
         for pool in pools:
             await pool.close()
     assert processes_seen(ledger) == processes_seen(vault) == 2
     config = configured(postgres_pool_max="100").config
-    assert "400 (2 processes × 2 databases" in about(judge_pools(config, ledger, vault, None), "pools")[0]
+    assert (
+        "400 (2 processes × 2 databases"
+        in describe_findings(judge_pools(config, ledger, vault, None), "pools")[0]
+    )
 
 
 @pytest.mark.parametrize(
@@ -192,5 +209,5 @@ async def test_processes_are_counted_by_their_sessions(settings):
 )
 def test_each_unsafe_server_setting_has_its_finding(settings, code):
     """The baseline, a primary with two standbys, has no findings."""
-    assert judged() == []
-    assert codes(judged(**settings)) == {code}
+    assert postgres_findings() == []
+    assert codes(postgres_findings(**settings)) == {code}

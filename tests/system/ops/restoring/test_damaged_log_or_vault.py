@@ -8,8 +8,8 @@ import pytest
 
 from tests.support.e2e.running import key_of, person
 from tests.support.replica.damage import add_spare_page, damage_spare_page
-from tests.support.replica.machine import a_machine
-from tests.support.replica.replicating import caught_up, replicating
+from tests.support.replica.machine import running_machine
+from tests.support.replica.replicating import replicating, wait_until_caught_up
 from tests.support.replica.storage import replica_settings
 from veltrix.app.replica.setup import replica_of
 from veltrix.cli.common.options import configured
@@ -25,7 +25,7 @@ async def sell_and_stop(machine, name):
         path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(1)}
         (await http.post(path, json=person(1), headers=headers)).raise_for_status()
     if "VELTRIX_REPLICA_URL" in machine.settings:
-        await machine.replicated()
+        await machine.wait_until_replicated()
     await machine.stop()
     return key, event
 
@@ -46,7 +46,7 @@ async def check_restore(machine, command, sale):
 
 @pytest.mark.parametrize("name", NAMES)
 async def test_restart_does_not_upload_a_damaged_database_to_the_replica(tmp_path, name):
-    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         sale = await sell_and_stop(machine, name)
         damage_spare_page(machine.directory / name)
         with pytest.raises(AssertionError, match=f"{name} is damaged") as refusal:
@@ -69,14 +69,14 @@ async def test_failed_backup_of_a_damaged_database_advises_restoring_the_last_on
 @pytest.mark.parametrize("name", NAMES)
 async def test_damaged_replica_advises_restoring_an_earlier_time(tmp_path, monkeypatch, name):
     """The test uploads the damage with a full copy, as the daily snapshot could."""
-    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         sale = await sell_and_stop(machine, name)
         earlier = datetime.now(UTC).isoformat()
         damage_spare_page(machine.directory / name)
         for variable, value in machine.environment().items():
             monkeypatch.setenv(variable, value)
         with replicating(replica_of(configured(None).config)) as replicator:
-            await caught_up(replicator)
+            await wait_until_caught_up(replicator)
         machine.directory.rename(tmp_path / "old")
         _, refusal = await machine.run("restore", "--replica", "--master-key", str(machine.saved_key))
         command = refusal.partition("run: veltrix ")[2].replace("TIME", earlier)

@@ -16,9 +16,9 @@ import pytest
 
 from tests.support.e2e.running import until
 from tests.support.observability.chat import Chat
-from tests.support.replica.disaster import a_sale
-from tests.support.replica.machine import a_machine
-from tests.support.replica.storage import PATH, an_s3_server, path_with_old_litestream, replica_settings
+from tests.support.replica.disaster import replicated_sale
+from tests.support.replica.machine import running_machine
+from tests.support.replica.storage import PATH, path_with_old_litestream, replica_settings, running_s3_server
 from tests.support.serving import served_app
 
 PROMISED_LOSS_S = 2
@@ -34,15 +34,15 @@ async def later_orders(machine):
 async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_successor(tmp_path):
     """The old server alerts once, lists its later order, and can take the replica back only on purpose."""
     chat = Chat()
-    async with served_app(chat) as chat_url, an_s3_server(tmp_path) as s3, AsyncExitStack() as stack:
+    async with served_app(chat) as chat_url, running_s3_server(tmp_path) as s3, AsyncExitStack() as stack:
         settings = s3.settings("one") | {"VELTRIX_ALERTS_CHAT_URL": chat_url}
-        old = await stack.enter_async_context(a_machine(tmp_path, settings))
+        old = await stack.enter_async_context(running_machine(tmp_path, settings))
         key = await old.key()
         event = await old.open_event(key)
         await old.order(event, 1)
-        await old.replicated()
+        await old.wait_until_replicated()
         await old.crash()
-        new = old.another("new")
+        new = old.empty_clone("new")
         await new.restore()
         await new.start()
         stack.push_async_callback(new.stop)
@@ -72,7 +72,7 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
         (old.directory / "superseded").unlink()
         assert (await old.run("restore"))[0] == 0
         await old.start()
-        await old.replicated()
+        await old.wait_until_replicated()
         assert (await new.run("serve", "--port", "0"))[0] == 2
 
 
@@ -84,7 +84,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
     )
     port = listener.sockets[0].getsockname()[1]
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.1/32"}
-    async with listener, a_sale(tmp_path, settings) as sale, AsyncExitStack() as stack:
+    async with listener, replicated_sale(tmp_path, settings) as sale, AsyncExitStack() as stack:
         original, url = sale.machine, f"http://127.0.0.1:{port}"
         async with original.organizer(sale.key) as organizer:
             (await organizer.post("/v1/endpoints", json={"url": url})).raise_for_status()
@@ -92,7 +92,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         assert (await original.run("restore", "--replica", "--trial"))[0] == 2
         connections.clear()
         replica_before = sorted((tmp_path / "replica").rglob("*"))
-        trial = original.another("trial")
+        trial = original.empty_clone("trial")
         outside = dict.fromkeys(("PAYMENTS_STRIPE_URL", "ALERTS_CHAT_URL", "ALERTS_HEARTBEAT_URL"), url)
         outside |= {"SMTP_HOST": "127.0.0.1", "SMTP_PORT": str(port), "SMTP_SECURITY": "none"}
         outside |= {"NOTIFICATION_CHANNEL": "smtp", "NOTIFICATION_SENDER": "tickets@example.org"}
@@ -114,13 +114,13 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         assert "replica.url" not in report and "smtp.host" not in report, report
         assert (connections, sorted((tmp_path / "replica").rglob("*"))) == ([], replica_before)
         await original.start()
-        await original.replicated()
+        await original.wait_until_replicated()
 
 
 async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path):
     """Litestream 0.5.10 has written it, and its databases are in the root as with release 0.9.0."""
     replica = tmp_path / "replica"
-    async with a_machine(
+    async with running_machine(
         tmp_path, replica_settings(replica) | {"PATH": path_with_old_litestream()}
     ) as machine:
         key = await machine.key()
@@ -136,13 +136,13 @@ async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path
 
         await machine.restore()
         await machine.start()
-        await machine.replicated()
+        await machine.wait_until_replicated()
 
         assert "person1@" in str(await machine.export(key, event))
-        assert (await machine.another("old").run("serve", "--port", "0"))[0] == 2
+        assert (await machine.empty_clone("old").run("serve", "--port", "0"))[0] == 2
 
 
-class Story:
+class FaultScenario:
     """Fault steps during continuous sales.
 
     `orders` has the time of each order that the live server must have.
@@ -177,9 +177,9 @@ class Story:
         await self.live.start()
         assert not await self.missing_orders()
 
-    async def loss(self):
+    async def lose_machine(self):
         killed_s, lost_machine = await self.crash_while_selling(), self.live
-        successor = self.live.another(f"machine{next(self.numbers)}")
+        successor = self.live.empty_clone(f"machine{next(self.numbers)}")
         assert (await successor.restore())["verdict"] == "PASS"
         self.live = successor
         await self.live.start()
@@ -187,8 +187,8 @@ class Story:
         self.losses_s.append(killed_s - min([killed_s, *map(self.orders.pop, lost)]))
         self.former.append((lost_machine, lost))
 
-    async def trial(self):
-        copy = self.live.another(f"trial{next(self.numbers)}")
+    async def run_trial_copy(self):
+        copy = self.live.empty_clone(f"trial{next(self.numbers)}")
         assert (await copy.restore("--trial"))["verdict"] == "PASS"
         await copy.start()
         try:
@@ -196,7 +196,7 @@ class Story:
         finally:
             await copy.stop()
 
-    async def comeback(self):
+    async def restart_former_machine(self):
         machine, lost = self.random.choice(self.former)
         assert (await machine.run("serve", "--port", "0"))[0] == 2
         listed = await later_orders(machine)
@@ -213,16 +213,16 @@ async def test_random_kills_restores_trials_and_comebacks_lose_two_seconds_at_mo
     async with AsyncExitStack() as stack:
         settings = replica_settings(tmp_path / "replica")
         if storage == "s3":
-            settings = (await stack.enter_async_context(an_s3_server(tmp_path))).settings("one")
-        machine = await stack.enter_async_context(a_machine(tmp_path, settings))
+            settings = (await stack.enter_async_context(running_s3_server(tmp_path))).settings("one")
+        machine = await stack.enter_async_context(running_machine(tmp_path, settings))
         key = await machine.key()
         event = await machine.open_event(key, pools=[{"key": "main", "capacity": 100_000}])
-        await machine.replicated()
-        story = Story(machine, key, event, seed)
-        steps = [story.kill, story.loss, story.trial, story.comeback] * 2
+        await machine.wait_until_replicated()
+        story = FaultScenario(machine, key, event, seed)
+        steps = [story.kill, story.lose_machine, story.run_trial_copy, story.restart_former_machine] * 2
         story.random.shuffle(steps)
         try:
-            for step in (story.loss, *steps, story.loss):
+            for step in (story.lose_machine, *steps, story.lose_machine):
                 await step()
         finally:
             await story.live.stop()

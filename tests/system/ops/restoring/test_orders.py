@@ -6,8 +6,8 @@ import shutil
 import pytest
 
 from tests.support.e2e.running import until
-from tests.support.replica.disaster import a_sale
-from tests.support.replica.machine import a_machine
+from tests.support.replica.disaster import replicated_sale
+from tests.support.replica.machine import running_machine
 from tests.support.replica.storage import replica_settings
 
 FORM = {"questions": [{"key": "form", "label": "Form", "kind": "file"}]}
@@ -32,7 +32,7 @@ def named_orders(report):
 
 async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
     """Two backups share each file by hard link. A file that the replica lacks is listed for the organizer."""
-    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         key = await machine.key()
         event = await machine.open_event(key, form=FORM)
         damaged_order = await order_with_file(machine, event, 1)
@@ -59,7 +59,7 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         )
 
         later = await order_with_file(machine, event, 3)
-        await machine.lose()
+        await machine.crash_and_wipe()
         await machine.run("restore", "--from", str(max(tmp_path.glob("backups/*"))))
         await machine.start()
         assert await file_of(machine, damaged_order) == PDF
@@ -71,7 +71,7 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
 @pytest.mark.parametrize("is_repeated", [False, pytest.param(True, marks=pytest.mark.slow)])
 async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, is_repeated):
     """The backup has the order, but neither its payment nor the invoice that the buyer has."""
-    async with a_sale(tmp_path, {}) as sale:
+    async with replicated_sale(tmp_path, {}) as sale:
         machine = sale.machine
         async with machine.organizer(sale.key) as organizer, machine.public() as http:
             seller = SELLER | {"vat_id": "DE123456788"}
@@ -92,7 +92,7 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
         source = ["--from", str(max(tmp_path.glob("backups/*")))]
         expected = {("held_invoice", order["registration"]["id"])}
         if is_repeated:
-            offline = machine.another(machine.directory.name)
+            offline = machine.empty_clone(machine.directory.name)
             offline.settings["VELTRIX_PAYMENTS_STRIPE_URL"] = machine.url  # stopped, so it is unreachable
             assert "second invoice" in (await offline.run("restore", *source))[1]
             source, expected = [], expected | {("paused_sales", None)}
@@ -109,11 +109,11 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
 
 async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order(tmp_path):
     """The organizer needs both to enter the order again. The doctor does not advise a start."""
-    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as old:
-        key, new = await old.key(), old.another("new")
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as old:
+        key, new = await old.key(), old.empty_clone("new")
         ticket = {"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}, "tax_percent": 19}
         event = await old.open_event(key, slug="gala", categories=[ticket], payment={"at_door": True})
-        await old.replicated()
+        await old.wait_until_replicated()
         await new.restore()
         async with old.organizer(key) as organizer:
             await organizer.put("/v1/invoice-details", json=SELLER | {"vat_id": "DE123456788"})
@@ -122,7 +122,7 @@ async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order
         await old.stop()
         await new.start()
         try:
-            await new.replicated()
+            await new.wait_until_replicated()
         finally:
             await new.stop()
         assert (await old.run("serve", "--port", "0"))[0] == 2

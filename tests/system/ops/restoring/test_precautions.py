@@ -11,11 +11,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.filling.served import EVERYTHING, config_of, moved_clock, new_key, served
-from tests.support.house import House, person, strong_key
+from tests.support.filling.served import FULL_SCOPES, config_of, moved_clock, new_key, served
 from tests.support.invoices.business import SELLER
-from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.payments.refund_files import IBAN, RefundFileClient
+from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.platform import Platform, person, strong_key
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.lock import DataDirectoryLock
 from veltrix.ops.restore_check import check_restore
@@ -23,16 +23,16 @@ from veltrix.ops.restoring.restore import adopt_log, held_notices, restore
 from veltrix.ops.stores import links_signer
 from veltrix.ports.errors import Mismatch
 
-PINNED = "[processing]\nrules_version = 10\n"
-ROOMY = TERMS | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
-IN_RANGE = r"GALA-[0-9A-Z]{6}-"
+PINNED_RULES = "[processing]\nrules_version = 10\n"
+LARGE_EVENT = TERMS | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
+RANGE_PREFIX = r"GALA-[0-9A-Z]{6}-"
 DAY_S = 86_400
 
 
 class Site:
     """One machine, whose data can be backed up and restored while it is stopped."""
 
-    open_event, register = House.open_event, House.register
+    open_event, register = Platform.open_event, Platform.register
 
     def __init__(self, directory, clock):
         self.directory, self.clock = directory, clock
@@ -40,7 +40,7 @@ class Site:
 
     @asynccontextmanager
     async def running(self):
-        self.key = self.key or await new_key(self.config, "acme", EVERYTHING)
+        self.key = self.key or await new_key(self.config, "acme", FULL_SCOPES)
         async with served(self.config) as connect:
             self.public, self.organizer = connect(), connect(authorization=f"Bearer {self.key}")
             assert (await self.organizer.put("/v1/invoice-details", json=SELLER)).is_success
@@ -50,12 +50,12 @@ class Site:
     def back_up(self, name="backup"):
         shutil.copytree(self.config.data.directory, self.directory / name)
 
-    def put_back(self, name="backup"):
+    def copy_backup_into_place(self, name="backup"):
         shutil.rmtree(self.config.data.directory)
         shutil.copytree(self.directory / name, self.config.data.directory)
 
     async def restore(self, name="backup"):
-        self.put_back(name)
+        self.copy_backup_into_place(name)
         report = await restore(self.config, lambda *_: None)
         assert report.can_start, report.reason
         return report
@@ -66,13 +66,13 @@ class Site:
         assert response.is_success, response.text
         return response.json()["registration"]
 
-    async def numbers(self, registration):
+    async def invoice_numbers(self, registration):
         response = await self.organizer.get(f"/v1/registrations/{registration['id']}/invoices")
         return [invoice["number"] for invoice in response.json()["items"]]
 
     async def sell(self, event, name):
         """Sell a ticket and return its invoice number."""
-        (number,) = await self.numbers(await self.buy(event, name))
+        (number,) = await self.invoice_numbers(await self.buy(event, name))
         return number
 
 
@@ -94,16 +94,16 @@ async def test_no_invoice_number_is_given_twice(site):
     async def issue_invoices():
         async with site.running():
             issued.append(await site.sell(event, "Bo"))
-            await Office(site, event).cancel(ada)
-            issued.extend((await site.numbers(ada))[1:])
-            await Office(site, full).cancel(seated)
-            issued.extend(await site.numbers(waiting))
-            issued.append(await site.sell(await site.open_event(**ROOMY | {"slug": "ball"}), "Cy"))
+            await RefundFileClient(site, event).cancel(ada)
+            issued.extend((await site.invoice_numbers(ada))[1:])
+            await RefundFileClient(site, full).cancel(seated)
+            issued.extend(await site.invoice_numbers(waiting))
+            issued.append(await site.sell(await site.open_event(**LARGE_EVENT | {"slug": "ball"}), "Cy"))
 
     async with site.running():
-        event = await site.open_event(**ROOMY)
+        event = await site.open_event(**LARGE_EVENT)
         full = await site.open_event(**TERMS | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]})
-        ada, seated = await site.buy(event, "Ada"), await paid_by_transfer(site, full, "Di")
+        ada, seated = await site.buy(event, "Ada"), await order_by_transfer(site, full, "Di")
         waiting = await site.buy(full, "Ed")
     site.back_up()
     await issue_invoices()
@@ -122,12 +122,12 @@ async def test_no_invoice_number_is_given_twice(site):
 async def test_adopting_a_new_log_starts_a_new_invoice_number_range(site):
     """The ledger may be older than the log that was lost."""
     async with site.running():
-        event = await site.open_event(**ROOMY)
+        event = await site.open_event(**LARGE_EVENT)
     for file in site.config.data.directory.glob("log.db*"):
         file.unlink()
     await adopt_log(site.config, lambda *_: None)
     async with site.running():
-        assert re.fullmatch(f"{IN_RANGE}0001", await site.sell(event, "Ada"))
+        assert re.fullmatch(f"{RANGE_PREFIX}0001", await site.sell(event, "Ada"))
 
 
 @pytest.mark.parametrize("is_pinned", [False, True])
@@ -136,36 +136,38 @@ async def test_restore_under_old_rules_warns_of_repeated_numbers_only_if_pinned(
 
     Pinned, new invoices get a new range but credit notes do not.
     """
-    site.config = config_of(site.directory, PINNED)
+    site.config = config_of(site.directory, PINNED_RULES)
     async with site.running():
-        event = await site.open_event(**ROOMY)
+        event = await site.open_event(**LARGE_EVENT)
         ada = await site.buy(event, "Ada")
     site.back_up()
-    site.config = config_of(site.directory, PINNED if is_pinned else "")
+    site.config = config_of(site.directory, PINNED_RULES if is_pinned else "")
     report = await site.restore()
     assert ("repeated_numbers" in [item.kind for item in report.open_items]) is is_pinned
     async with site.running():
-        assert re.fullmatch(f"{IN_RANGE}0002", await site.sell(event, "Bo"))
-        await Office(site, event).cancel(ada)
-        assert re.fullmatch("GALA-0003" if is_pinned else f"{IN_RANGE}0003", (await site.numbers(ada))[1])
+        assert re.fullmatch(f"{RANGE_PREFIX}0002", await site.sell(event, "Bo"))
+        await RefundFileClient(site, event).cancel(ada)
+        assert re.fullmatch(
+            "GALA-0003" if is_pinned else f"{RANGE_PREFIX}0003", (await site.invoice_numbers(ada))[1]
+        )
 
 
 async def test_lost_tickets_and_references_belong_to_nobody(site):
     """A lost buyer's code admits nobody, and their bank transfer pays for nobody else. An event without
     registrations can still be deleted."""
     async with site.running():
-        event, unused = await site.open_event(**ROOMY), await site.open_event(slug="unused")
+        event, unused = await site.open_event(**LARGE_EVENT), await site.open_event(slug="unused")
     site.back_up()
     buyers = []
     for name in ("Ada", "Bo", "Cy"):
         async with site.running():
-            buyer = await Office(site, event).paid(name, IBAN)
+            buyer = await RefundFileClient(site, event).paid(name, IBAN)
             ticket = links_signer(site.config).ticket(event, buyer["seats"][0]["number"], 1)
             buyers.append((buyer["payment"]["reference"], ticket))
         await site.restore()
     assert [len(set(values)) for values in zip(*buyers, strict=True)] == [3, 3]
     async with site.running():
-        await Office(site, event).paid("Di", IBAN)
+        await RefundFileClient(site, event).paid("Di", IBAN)
         scan = {"ticket": buyers[-1][1], "scan_id": "scan-1"}
         response = await site.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
         assert response.json()["type"].endswith("unknown_seat"), response.text
@@ -176,7 +178,7 @@ async def test_lost_tickets_and_references_belong_to_nobody(site):
 async def test_restore_extends_a_hold_whose_bank_transfer_may_have_been_lost(site):
     """The hold would otherwise have expired by the time of the restore."""
     async with site.running():
-        event = await site.open_event(**ROOMY)
+        event = await site.open_event(**LARGE_EVENT)
         ada = await site.buy(event, "Ada")
     site.back_up()
     await site.clock.later(11 * DAY_S)
@@ -189,8 +191,8 @@ async def test_restore_extends_a_hold_whose_bank_transfer_may_have_been_lost(sit
         assert tasks["statements_due"]
         registration = (await site.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
         assert (registration["status"], registration["version"]) == ("held", ada["version"] + 1)
-        await Office(site, event).import_transfer(ada, IBAN, 25)
-        assert await site.numbers(ada) == ["GALA-0001"]
+        await RefundFileClient(site, event).import_transfer(ada, IBAN, 25)
+        assert await site.invoice_numbers(ada) == ["GALA-0001"]
     assert (await restore(site.config, lambda *_: None)).passed
 
 
@@ -200,7 +202,7 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
     Bo's ticket was cancelled after the backup, and is cancelled again.
     """
     async with site.running():
-        office = Office(site, await site.open_event(**ROOMY))
+        office = RefundFileClient(site, await site.open_event(**LARGE_EVENT))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
         await office.refund(ada)
     site.back_up()
@@ -230,7 +232,7 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         return [item.kind for item in (await check_restore(site.config)).open_items]
 
     async with site.running():
-        event = await site.open_event(**ROOMY)
+        event = await site.open_event(**LARGE_EVENT)
         await site.buy(event, "Ada")
     site.back_up()
     async with site.running():

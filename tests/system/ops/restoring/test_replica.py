@@ -14,9 +14,9 @@ import pytest
 
 from tests.support.e2e.running import until
 from tests.support.replica.advice import follow_advice
-from tests.support.replica.disaster import a_sale
-from tests.support.replica.machine import a_machine
-from tests.support.replica.storage import an_s3_server, replica_settings
+from tests.support.replica.disaster import replicated_sale
+from tests.support.replica.machine import running_machine
+from tests.support.replica.storage import replica_settings, running_s3_server
 from veltrix.domain import limits
 
 
@@ -27,19 +27,19 @@ def keys_of(machine):
 
 async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
     """Replicated orders survive, also after an outage of S3. Lost payments are named and pause sales."""
-    async with an_s3_server(tmp_path) as s3, a_sale(tmp_path, s3.settings("one")) as sale:
-        await sale.machine.replicated()
-        crowd = sale.crowd(10)
+    async with running_s3_server(tmp_path) as s3, replicated_sale(tmp_path, s3.settings("one")) as sale:
+        await sale.machine.wait_until_replicated()
+        crowd = sale.start_buyers(10)
         s3.is_away = True
         await until(lambda: len(sale.paid) >= 3 or crowd.done(), "payments")
         s3.is_away, safe = False, set(sale.acknowledged)
-        await sale.machine.replicated()
+        await sale.machine.wait_until_replicated()
         s3.is_away = True
-        await sale.buyer(1, pays=True)
+        await sale.run_buyer(1, pays=True)
         s3.is_away = False  # nothing is relayed before the kill
         for process in sale.machine.processes():
             process.suspend()
-        outcome = await sale.survive(crowd)
+        outcome = await sale.destroy_and_restore(crowd)
         assert outcome.lost_payments
         assert safe <= {row["id"] for row in await sale.machine.export(sale.key, sale.event)}
 
@@ -50,7 +50,7 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
     No key id may be reused.
     """
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_VAULT_REPLICA_URL": str(tmp_path / "keys")}
-    async with a_machine(tmp_path, settings) as machine:
+    async with running_machine(tmp_path, settings) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
         seats = [{"category": "std", "attendee": {"name": "Guest", "email": "guest@example.org"}}]
@@ -70,9 +70,9 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
                 erased.raise_for_status()
         await machine.order(event, 3)
         await until(lambda: bool(machine.mails("person3@")), "mail after the erasures")
-        await machine.replicated()
+        await machine.wait_until_replicated()
         before = keys_of(machine)
-        await machine.lose()
+        await machine.crash_and_wipe()
         assert {path.relative_to(tmp_path).parts[0] for path in tmp_path.rglob("vault.db")} == {"keys"}
 
         options = "restore", "--replica", "--master-key", str(machine.saved_key)
@@ -97,8 +97,8 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         )
 
         await machine.order(event, 4)
-        await machine.replicated()
-        await machine.lose()
+        await machine.wait_until_replicated()
+        await machine.crash_and_wipe()
         assert (await machine.restore("--pause-sales"))["open_items"][0]["kind"] == "paused_sales"
         await machine.start()
         assert len(await machine.export(key, event)) == 3
@@ -106,27 +106,30 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
 
 
 async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
-    async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.sftp_settings) as machine:
+    async with (
+        running_s3_server(tmp_path) as storage,
+        running_machine(tmp_path, storage.sftp_settings) as machine,
+    ):
         key = await machine.key()
         event = await machine.open_event(key)
         await machine.order(event, 1)
-        await machine.replicated()
-        await machine.lose()
+        await machine.wait_until_replicated()
+        await machine.crash_and_wipe()
         await machine.restore()
         await machine.start()
         assert len(await machine.export(key, event)) == 1
-        await machine.replicated()
+        await machine.wait_until_replicated()
 
 
 async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
     replica = tmp_path / "replica"
-    async with a_machine(tmp_path, replica_settings(replica)) as machine:
+    async with running_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
         await until(lambda: any(replica.rglob("vault.db/ltx/9/*.ltx")), "the snapshot")
         await machine.order(event, 1)
-        await machine.replicated()
-        await machine.lose()
+        await machine.wait_until_replicated()
+        await machine.crash_and_wipe()
         snapshot = max(replica.rglob("vault.db/ltx/9/*.ltx"))
         os.truncate(snapshot, 100)
         await machine.restore()
@@ -137,13 +140,16 @@ async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
 
 async def test_empty_machine_must_restore_from_its_replica_with_the_right_key(tmp_path):
     """The test also checks that a killed Litestream is restarted, and that it exits with Veltrix."""
-    async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.settings("one")) as machine:
+    async with (
+        running_s3_server(tmp_path) as storage,
+        running_machine(tmp_path, storage.settings("one")) as machine,
+    ):
         key = await machine.key()
         event = await machine.open_event(key)
-        await machine.replicated()
+        await machine.wait_until_replicated()
         next(process for process in machine.processes() if process.name() == "litestream").kill()
         await machine.order(event, 1)
-        await machine.replicated()
+        await machine.wait_until_replicated()
         litestream = next(process for process in machine.processes() if process.name() == "litestream")
         await machine.kill()
         await until(
@@ -165,8 +171,8 @@ async def test_empty_machine_must_restore_from_its_replica_with_the_right_key(tm
 
 async def test_doctor_reports_replica_status_and_a_restart_keeps_the_sync_time(tmp_path):
     """While the replica's disk is missing, sales continue but `doctor` fails."""
-    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
-        await machine.replicated()
+    async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+        await machine.wait_until_replicated()
         code, out = await machine.doctor("--no-canary")
         assert (code, "✓ replica: complete until" in out, "! alerts" in out) == (0, True, True), out
         await machine.stop()
@@ -188,8 +194,8 @@ async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property)
 
     with TemporaryDirectory(dir="/var/tmp") as directory:
         async with (
-            an_s3_server(Path(directory)) as s3,
-            a_machine(Path(directory), s3.settings("one")) as machine,
+            running_s3_server(Path(directory)) as s3,
+            running_machine(Path(directory), s3.settings("one")) as machine,
         ):
             await machine.order(await machine.open_event(await machine.key()), 1)
             await asyncio.sleep(limits.STAMP_S + 2 * limits.REPLICA_COMPACTION_S)

@@ -23,7 +23,7 @@ async def invite(platform, key, event, name):
     await until(lambda: bool(platform.mails(f"{name}@")), "the invitation")
 
 
-async def backed_up_and_used(platform, tmp_path):
+async def back_up_then_add_data(platform, tmp_path):
     key = await platform.key()
     event = await platform.open_event(key)
     await register(platform, event, 1)
@@ -57,7 +57,7 @@ async def check_that_only_new_mail_is_sent(platform, key, event):
 async def test_suggested_command_repairs_the_database_without_resending_mails(
     platform, tmp_path, names, fate, orders
 ):
-    key, event, backup = await backed_up_and_used(platform, tmp_path)
+    key, event, backup = await back_up_then_add_data(platform, tmp_path)
     for name in names.split():
         for file in platform.directory.glob(f"{name}*"):
             file.unlink()
@@ -75,7 +75,7 @@ async def test_suggested_command_repairs_the_database_without_resending_mails(
 
 async def test_files_that_are_newer_than_the_log_are_reconciled(platform, tmp_path):
     """The ledger is rebuilt, and the notices of lost facts do not suppress new ones."""
-    key, event, backup = await backed_up_and_used(platform, tmp_path)
+    key, event, backup = await back_up_then_add_data(platform, tmp_path)
     for file in (*platform.directory.glob("ledger.db*"), *platform.directory.glob("notices.db*")):
         shutil.copy(file, backup)
     shutil.rmtree(platform.directory)

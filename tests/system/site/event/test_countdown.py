@@ -9,48 +9,53 @@ import pytest
 
 from tests.support.browser import browser
 from tests.support.clock import wall_clock
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from tests.support.serving import served_app
 
 HOUR_MS = 3_600_000
 FREE = [{"key": "std", "title": "Admission"}]
 TIMER = "document.querySelector('[role=timer]').textContent"
 IS_LOCKED = "document.getElementById('order').disabled"
-COMES_BACK = "document.dispatchEvent(new Event('visibilitychange'))"
+RETURN_TO_TAB = "document.dispatchEvent(new Event('visibilitychange'))"
 
 
 class Proxy:
     """An ASGI wrapper that counts requests, and replays its first page for the next `stale` page requests."""
 
-    def __init__(self, house):
-        self.app, self.asked, self.stale, self.kept = house.service.app, Counter(), 0, []
+    def __init__(self, platform):
+        self.app, self.request_counts, self.stale, self.first_response = (
+            platform.service.app,
+            Counter(),
+            0,
+            [],
+        )
 
     async def __call__(self, scope, receive, send):
-        self.asked[scope["path"]] += 1
+        self.request_counts[scope["path"]] += 1
         is_page = scope["path"].startswith("/e/")
         if is_page and self.stale:
             self.stale -= 1
-            for message in self.kept:
+            for message in self.first_response:
                 await send(message)
             return
 
         async def keep(message):
-            if is_page and self.asked[scope["path"]] == 1:
-                self.kept.append(message)
+            if is_page and self.request_counts[scope["path"]] == 1:
+                self.first_response.append(message)
             await send(message)
 
         await self.app(scope, receive, keep)
 
 
-def in_two_hours(house):
-    return f"{datetime.fromtimestamp(house.clock.now_ms() // 1000 + 7200, UTC):%FT%TZ}"
+def in_two_hours(platform):
+    return f"{datetime.fromtimestamp(platform.clock.now_ms() // 1000 + 7200, UTC):%FT%TZ}"
 
 
-async def sleep_through(house, tab, duration_ms):
+async def sleep_through(platform, tab, duration_ms):
     """Advance the server's and the phone's clocks without firing timers, as when the phone sleeps."""
     wall_clock.advance(duration_ms)
     await tab.shift_clock(duration_ms)
-    await tab.run(COMES_BACK)
+    await tab.run(RETURN_TO_TAB)
 
 
 @pytest.mark.parametrize("error_ms", [24 * HOUR_MS, -24 * HOUR_MS], ids=["fast", "slow"])
@@ -59,12 +64,12 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
 
     The page is still requested only once.
     """
-    async with a_house() as house:
-        event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
-        proxy = Proxy(house)
+    async with running_platform() as platform:
+        event = await platform.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(platform)}])
+        proxy = Proxy(platform)
         async with served_app(proxy) as url:
             with browser(tmp_path) as tab:
-                await tab.look(width=320, dark=False, language="en")
+                await tab.emulate(width=320, dark=False, language="en")
                 await tab.shift_clock(error_ms)
                 await tab.open(f"{url}/e/{event}")
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
@@ -76,13 +81,13 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
                 await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")
                 assert (await tab.run(TIMER))[:3] == "1:5" and await tab.run(IS_LOCKED)
 
-                await sleep_through(house, tab, HOUR_MS)
+                await sleep_through(platform, tab, HOUR_MS)
                 await tab.until(f"{TIMER}.startsWith('0:5')")
                 opens_ms = int(await tab.run("document.getElementById('form').dataset.opens"))
-                await sleep_through(house, tab, opens_ms - house.clock.now_ms() - 1_500)
+                await sleep_through(platform, tab, opens_ms - platform.clock.now_ms() - 1_500)
                 await tab.until(f"!{IS_LOCKED}")
-                assert house.clock.now_ms() >= opens_ms
-                assert proxy.asked[f"/e/{event}"] == 1
+                assert platform.clock.now_ms() >= opens_ms
+                assert proxy.request_counts[f"/e/{event}"] == 1
                 await tab.leave("document.getElementById('order').click()")
                 assert "You’re going" in await tab.run("document.body.innerText")
 
@@ -91,27 +96,27 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
     """A ticket type with its own opening time is missing from the form, so the page refetches until it
     appears.
     """
-    async with a_house() as house:
-        tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(house)}]
-        event, proxy = await house.open_event(categories=tickets), Proxy(house)
+    async with running_platform() as platform:
+        tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(platform)}]
+        event, proxy = await platform.open_event(categories=tickets), Proxy(platform)
         async with served_app(proxy) as url:
             with browser(tmp_path) as tab:
                 await tab.open(f"{url}/e/{event}?lang=en")
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
                 assert not await tab.run("!!document.querySelector('#form [name=step]')")
                 proxy.stale = 2
-                await sleep_through(house, tab, 2 * HOUR_MS)
+                await sleep_through(platform, tab, 2 * HOUR_MS)
                 await tab.until("document.querySelector('#form [name=step]')")
                 assert proxy.stale == 0
 
 
 async def test_form_unlocks_and_keeps_its_input_when_the_sale_opens_early(tmp_path):
-    async with a_house() as house, served_app(house.service.app) as url:
-        event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
+    async with running_platform() as platform, served_app(platform.service.app) as url:
+        event = await platform.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(platform)}])
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en")
             await tab.fill({"Name": "Ada"})
             assert await tab.run(IS_LOCKED)
-            assert (await house.organizer.patch(f"/v1/events/{event}", json={"windows": []})).is_success
-            await tab.until(f"({COMES_BACK}, !{IS_LOCKED})")
+            assert (await platform.organizer.patch(f"/v1/events/{event}", json={"windows": []})).is_success
+            await tab.until(f"({RETURN_TO_TAB}, !{IS_LOCKED})")
             assert await tab.run("document.getElementById('name').value") == "Ada"

@@ -5,14 +5,14 @@ The beacon is drand, a public source of randomness. A draw without it has a weak
 
 from tests.support.browser import browser
 from tests.support.draws import open_draw
-from tests.support.house import a_house
+from tests.support.platform import running_platform
 from tests.support.serving import served_app
 from veltrix.site.common.draw_paths import draw_page_path
 
 TEXT = "document.querySelector('main').innerText"
 
 
-async def shown(tab, state):
+async def wait_for_state(tab, state):
     await tab.until(f"document.getElementById('check').dataset.state === '{state}'")
     return await tab.run(TEXT)
 
@@ -37,20 +37,20 @@ async def test_an_entrant_checks_the_draw(tmp_path):
             await send(message)
 
         plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
-        await house.service.app(scope | {"headers": plain}, receive, tampered)
+        await platform.service.app(scope | {"headers": plain}, receive, tampered)
 
-    async with a_house() as house, served_app(app) as url:
-        draw = await open_draw(house)
+    async with running_platform() as platform, served_app(app) as url:
+        draw = await open_draw(platform)
         ada, bob, *_ = [await draw.enter(name) for name in ("Ada", "Bob", "Cyd", "Dan", "Eve")]
         event = await draw.finish()
-        no_beacon = await open_draw(house, beacon=False)
+        no_beacon = await open_draw(platform, beacon=False)
         sole_entry = await no_beacon.enter()
         await no_beacon.finish()
         place, page = (await draw.stored(ada)).entry.place, f"{url}/r/{ada['link']}/draw"
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(page)
-            text = await shown(tab, "passed")
+            text = await wait_for_state(tab, "passed")
             for words in ("The draw checks out", f"gives place {place}", "5 entries", "can’t check drand’s"):
                 assert words in text
             assert "Winning entries: 3 · Seats in the draw: 3 · Given outside it: 0" in text
@@ -59,28 +59,28 @@ async def test_an_entrant_checks_the_draw(tmp_path):
 
             tampering.update(old=b'data-place="%d"' % place, new=b'data-place="9"')
             await tab.open(page)
-            assert "But we told you" in await shown(tab, "failed")
+            assert "But we told you" in await wait_for_state(tab, "failed")
             tampering.update(old=bob["registration"]["entry"]["id"].encode(), new=b"f" * 64)
             await tab.open(page)
-            text = await shown(tab, "failed")
+            text = await wait_for_state(tab, "failed")
             assert ("The list was changed" in text, "gives place" in text) == (True, False)
 
             tampering.update(old=b" won\n", new=b" own\n")
             await tab.open(page)
-            text = await shown(tab, "failed")
+            text = await wait_for_state(tab, "failed")
             assert ("winners don’t follow" in text, "removed no entry" in text) == (True, False)
 
             tampering.update(old=b"", down=True)
             await tab.open(url + draw_page_path(event))
-            await shown(tab, "ready")
+            await wait_for_state(tab, "ready")
             await tab.click("Start the check")
-            assert "didn’t load" in await shown(tab, "unreachable")
+            assert "didn’t load" in await wait_for_state(tab, "unreachable")
             tampering.clear()
             await tab.click("Start the check")
-            assert "The closed list is unchanged" in await shown(tab, "passed")
+            assert "The closed list is unchanged" in await wait_for_state(tab, "passed")
 
             await tab.open(f"{url}/r/{sole_entry['link']}/draw")
-            assert "Checked, with a warning" in await shown(tab, "weaker")
+            assert "Checked, with a warning" in await wait_for_state(tab, "weaker")
 
             await tab.allow_scripts(False)
             await tab.open(page)
@@ -92,40 +92,40 @@ async def test_an_entrant_checks_the_draw(tmp_path):
 
 async def test_an_open_page_follows_the_draw_and_shows_an_intervention(tmp_path):
     """The organizer erases a rival after closing."""
-    async with a_house() as house, served_app(house.service.app) as url:
-        draw = await open_draw(house)
+    async with running_platform() as platform, served_app(platform.service.app) as url:
+        draw = await open_draw(platform)
         ada, _ = await draw.enter("Ada"), await draw.enter("Bob")
         await draw.close()
-        house.beacon.is_down = True
-        await house.organizer.post(f"/v1/events/{draw.event}/erasures", json={"email": "bob@example.org"})
+        platform.beacon.is_down = True
+        await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json={"email": "bob@example.org"})
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{ada['link']}/draw")
             await tab.run("window.clock = Date.now; Date.now = () => 0; 0")  # so that no reload is missed
-            house.beacon.is_down = False
+            platform.beacon.is_down = False
             await draw.finish()
             await tab.leave("Date.now = clock; 0")
-            assert "cancelled 0 and erased 1 of the entries" in await shown(tab, "weaker")
+            assert "cancelled 0 and erased 1 of the entries" in await wait_for_state(tab, "weaker")
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
 
 
 async def test_the_page_shows_removals_before_closing_and_a_withdrawn_winner(tmp_path):
     """The withdrawn entry's own check agrees with the results."""
-    async with a_house() as house, served_app(house.service.app) as url:
-        draw = await open_draw(house)
+    async with running_platform() as platform, served_app(platform.service.app) as url:
+        draw = await open_draw(platform)
         ada, _ = await draw.enter("Ada"), await draw.enter("Bob")
-        await house.organizer.post(f"/v1/events/{draw.event}/erasures", json={"email": "bob@example.org"})
+        await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json={"email": "bob@example.org"})
         await draw.close()
-        house.beacon.is_down = True
-        await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
+        platform.beacon.is_down = True
+        await platform.public.post(f"/v1/registrations/{ada['link']}/cancel")
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{ada['link']}")
             assert "takes effect after the draw" in await tab.run(TEXT)
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
-            house.beacon.is_down = False
+            platform.beacon.is_down = False
             await draw.finish()
             await tab.open(f"{url}/r/{ada['link']}/draw")
-            text = await shown(tab, "weaker")
+            text = await wait_for_state(tab, "weaker")
             assert all(words in text for words in ("Erased: 1", "would have won", "This proof is weaker"))
             assert (await tab.violations(), await tab.off_screen()) == ([], [])

@@ -10,8 +10,8 @@ from tests.payment_doubles.double import Fault
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.browser import browser
-from tests.support.house import a_house
-from tests.support.organizers.websites import a_website
+from tests.support.organizers.websites import serve_website
+from tests.support.platform import running_platform
 from tests.support.serving import served
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -44,11 +44,11 @@ LINK = """(async () => {
 
 def in_frame(tab, script, tries=3):
     """Evaluate a script in the page's iframe, retrying if a navigation destroys its context."""
-    (frame,) = tab._ask("Page.getFrameTree", {})["frameTree"]["childFrames"]
-    world = tab._ask("Page.createIsolatedWorld", {"frameId": frame["frame"]["id"]})["executionContextId"]
+    (frame,) = tab._call("Page.getFrameTree", {})["frameTree"]["childFrames"]
+    world = tab._call("Page.createIsolatedWorld", {"frameId": frame["frame"]["id"]})["executionContextId"]
     params = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
     try:
-        response = tab._ask("Runtime.evaluate", params | {"contextId": world})
+        response = tab._call("Runtime.evaluate", params | {"contextId": world})
     except AssertionError as error:
         if tries == 1 or "context" not in str(error):
             raise
@@ -71,16 +71,20 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
     cleanup = AsyncExitStack()
     cleanup.callback(double.close)
     cleanup.push_async_callback(provider.close_connections)
-    async with cleanup, a_house(payment_providers={name: provider}) as house, served(house) as url:
-        await house.adopted()
-        assert (await house.organizer.put("/v1/payment-account", json=double.account)).is_success
+    async with (
+        cleanup,
+        running_platform(payment_providers={name: provider}) as platform,
+        served(platform) as url,
+    ):
+        await platform.adopted()
+        assert (await platform.organizer.put("/v1/payment-account", json=double.account)).is_success
         categories = [{"key": "std", "price": {"amount_minor": 2500}}]  # a single type is preselected
-        event = await house.open_event(payment={"online": {}}, categories=categories)
+        event = await platform.open_event(payment={"online": {}}, categories=categories)
         line = f'<script src="{url}/embed.js" data-event="{event}" data-lang="{language}" async></script>'
-        async with a_website(line) as site:
-            await house.organizer.put("/v1/website", json={"sites": [site]})
+        async with serve_website(line) as site:
+            await platform.organizer.put("/v1/website", json={"sites": [site]})
             with browser(tmp_path) as tab:
-                await tab.look(width=360, dark=False, language=language)
+                await tab.emulate(width=360, dark=False, language=language)
                 await tab.open(site)
                 double.faults.extend([Fault.BUSY] * 1000)
                 await asyncio.to_thread(in_frame, tab, CONTINUE)

@@ -5,16 +5,18 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from tests.support.browser import browser
-from tests.support.house import a_house, person
+from tests.support.platform import person, running_platform
 from tests.support.serving import served
 from tests.support.site.event_times import times
 
-HERE = "document.querySelector('.passes').scrollLeft / document.querySelector('.passes section').offsetWidth"
-FORGOTTEN = """caches.open("veltrix-tickets").then((kept) => kept.keys()).then((all) => {
+TICKET_INDEX = (
+    "document.querySelector('.passes').scrollLeft / document.querySelector('.passes section').offsetWidth"
+)
+IS_CACHE_EMPTY = """caches.open("veltrix-tickets").then((kept) => kept.keys()).then((all) => {
   window.left = all.filter((request) => request.url.includes("/r/"));
 }) && window.left?.length === 0"""
 """JavaScript that is true once the offline cache has no tickets."""
-FETCHED = """performance.getEntriesByType("resource").map(({name}) => name).filter(
+REQUESTED_URLS = """performance.getEntriesByType("resource").map(({name}) => name).filter(
   (url) => /\\/(tickets|stream)\\b(?!\\.js)/.test(url))"""
 """JavaScript that lists the ticket pages and streams that the page has requested."""
 
@@ -24,7 +26,7 @@ def today():
     return times(-0.1 if datetime.now(UTC).hour > 21 else 1)
 
 
-async def seen(tab, condition):
+async def wait_for(tab, condition):
     """Wait until a JavaScript condition is true on the page."""
     script = f"""new Promise((resolve, reject) => {{
       setTimeout(() => reject(new Error(document.body.innerText)), 20_000);
@@ -36,14 +38,14 @@ async def seen(tab, condition):
 
 async def test_tickets_open_without_a_network(tmp_path):
     """Opening the order page is enough to cache the tickets. Cancelled tickets are removed from the cache."""
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(venue="Old Customs House, Quay Street 12")
-        order = (await house.register(event, person("Ada", 2))).json()
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(venue="Old Customs House, Quay Street 12")
+        order = (await platform.register(event, person("Ada", 2))).json()
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=True, language="en")
+            await tab.emulate(width=390, dark=True, language="en")
             await tab.open(f"{url}/r/{order['link']}")
-            await seen(tab, "document.querySelector('article').dataset.kept")
-            assert await tab.run(FETCHED) == [], "caching must not need a second request"
+            await wait_for(tab, "document.querySelector('article').dataset.kept")
+            assert await tab.run(REQUESTED_URLS) == [], "caching must not need a second request"
             await tab.offline(True)
             code = order["registration"]["seats"][0]["ticket"]
             for path in ("", "/tickets"):
@@ -56,7 +58,7 @@ async def test_tickets_open_without_a_network(tmp_path):
                 )
             await tab.offline(False)
             await tab.open(f"{url}/r/{order['link']}/tickets")
-            await seen(tab, "document.querySelector('article').dataset.kept")
+            await wait_for(tab, "document.querySelector('article').dataset.kept")
             await tab.offline(True)
             await tab.open(f"{url}/r/{order['link']}")
             displayed_code = "document.querySelector('.pass code').textContent.replaceAll(' ', '')"
@@ -65,14 +67,14 @@ async def test_tickets_open_without_a_network(tmp_path):
                 "rgb(255, 255, 255)"
             )
             await tab.offline(False)
-            await house.organizer.post(f"/v1/registrations/{order['registration']['id']}/cancel")
+            await platform.organizer.post(f"/v1/registrations/{order['registration']['id']}/cancel")
             await tab.open(f"{url}/r/{order['link']}")
-            await seen(tab, FORGOTTEN)
+            await wait_for(tab, IS_CACHE_EMPTY)
 
 
 async def test_new_order_page_opens_its_stream_only_when_it_regains_focus(tmp_path):
-    async with a_house() as house, served(house) as url:
-        link = (await house.register(await house.open_event())).json()["link"]
+    async with running_platform() as platform, served(platform) as url:
+        link = (await platform.register(await platform.open_event())).json()["link"]
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/r/{link}?done=register")
             await tab.run(
@@ -87,42 +89,42 @@ async def test_new_order_page_opens_its_stream_only_when_it_regains_focus(tmp_pa
 
 
 async def test_group_tickets_advance_by_button_key_and_check_in(tmp_path):
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(**today(), pools=[{"key": "main", "capacity": 9}])
-        order = (await house.register(event, person("Ada", 3))).json()
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(**today(), pools=[{"key": "main", "capacity": 9}])
+        order = (await platform.register(event, person("Ada", 3))).json()
         with browser(tmp_path) as tab:
-            await tab.look(width=390, dark=False, language="en")
+            await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/r/{order['link']}")
             assert await tab.run("document.querySelector('time').textContent.startsWith('today')")
-            current_index = "Math.round(" + HERE + ")"
+            current_index = "Math.round(" + TICKET_INDEX + ")"
             for _ in range(2):
                 await tab.run("document.activeElement.blur()")
                 before = await tab.run(current_index)
                 await tab.run(
                     f"""document.querySelectorAll('[aria-label="Next ticket"]')[{before}].click()"""
                 )
-                await seen(tab, f"{current_index} === {before + 1}")
+                await wait_for(tab, f"{current_index} === {before + 1}")
             await tab.run("document.querySelector('.passes').focus()")
             await tab.press("ArrowLeft")
-            await seen(tab, f"{current_index} === 1")
+            await wait_for(tab, f"{current_index} === 1")
             code = order["registration"]["seats"][0]["ticket"]
             scan = {"ticket": code, "scan_id": "door-1"}
-            await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
-            await seen(tab, f"document.querySelector('[data-used]') && {current_index} === 1")
+            await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+            await wait_for(tab, f"document.querySelector('[data-used]') && {current_index} === 1")
             assert await tab.off_screen() == []
             assert tab.errors == []
 
 
 async def test_ticket_says_today_only_if_the_date_matches_in_the_readers_time_zone(tmp_path):
     """Even with a very long title, the QR code must fit the smallest screen, which is 568 px high."""
-    async with a_house() as house, served(house) as url:
-        event = await house.open_event(**today(), title="Conference " * 18)
-        link = (await house.register(event)).json()["link"]
+    async with running_platform() as platform, served(platform) as url:
+        event = await platform.open_event(**today(), title="Conference " * 18)
+        link = (await platform.register(event)).json()["link"]
         distant_zone = "Pacific/Kiritimati" if datetime.now(UTC).hour >= 10 else "Pacific/Pago_Pago"
         with browser(tmp_path) as tab:
-            await tab.look(width=320, dark=False, language="en")
+            await tab.emulate(width=320, dark=False, language="en")
             for zone, is_today in (("UTC", True), (distant_zone, False)):
-                await tab.live_in(zone)
+                await tab.set_time_zone(zone)
                 await tab.open(f"{url}/r/{link}/tickets")
                 date_text = await tab.run("document.querySelector('time').textContent")
                 assert date_text.startswith("today") is is_today, date_text
@@ -134,13 +136,13 @@ async def test_ticket_says_today_only_if_the_date_matches_in_the_readers_time_zo
 
 async def test_safari_is_promised_offline_tickets_only_for_a_week(tmp_path):
     """Safari deletes a site's cache seven days after the last visit."""
-    async with a_house() as house, served(house) as url:
-        order = (await house.register(await house.open_event(), person("Ada"))).json()
+    async with running_platform() as platform, served(platform) as url:
+        order = (await platform.register(await platform.open_event(), person("Ada"))).json()
         with browser(tmp_path) as tab:
 
             async def is_promised():
                 await tab.open(f"{url}/r/{order['link']}/tickets")
-                await seen(tab, "document.querySelector('article').dataset.kept")
+                await wait_for(tab, "document.querySelector('article').dataset.kept")
                 return await tab.run("!document.getElementById('kept').hidden")
 
             assert await is_promised()

@@ -5,17 +5,17 @@ journal.
 import pytest
 
 from tests.support.console.browsing import signed_in
-from tests.support.house import notices_of
-from tests.support.journal import house_problems
+from tests.support.journal import platform_journal_problems
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import restorable_shop
+from tests.support.platform import notices_of
 from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 DISPUTE_TASKS = {"disputes", "lost_disputes", "refunds", "failed_refunds"}
 
 
-async def lose(shop, buyer):
+async def lose_dispute(shop, buyer):
     shop.double.dispute(buyer.page)
     if shop.provider == "stripe":
         shop.double.lose_dispute(buyer.page)
@@ -41,29 +41,32 @@ async def test_after_a_loss_the_organizer_decides_about_the_tickets(provider, ac
 
     A chargeback never counts as a refund.
     """
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
-        mails = await notices_of(shop.house)
-        await lose(shop, ada)
+        mails = await notices_of(shop.platform)
+        await lose_dispute(shop, ada)
         assert (await shop.balance(ada), await totals(shop)) == (("confirmed", 0), [0, 2500, 2500, 0])
-        assert (await shop.tasks() & DISPUTE_TASKS, await notices_of(shop.house)) == (
+        assert (await shop.tasks() & DISPUTE_TASKS, await notices_of(shop.platform)) == (
             {"lost_disputes"},
             mails,
         )
-        owner = await signed_in(shop.house, shop._members)
+        owner = await signed_in(shop.platform, shop._members)
         page = await owner.open(f"/console/events/{shop.event}/people/{ada.id}")
         assert "€25 was charged back" in page and "Respond at" not in page
         await owner.send({"action": action})
         await shop.settle()
         assert (await shop.balance(ada), await totals(shop)) == ((status, 0), [0, 2500, 0, 0])
         assert await shop.movements() == [("payment", 2500), ("chargeback", -2500)]
-        assert (await shop.tasks() & DISPUTE_TASKS, await house_problems(shop.house)) == (set(), [])
+        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
+            set(),
+            [],
+        )
 
 
 @in_simulated_time
 async def test_a_refund_waits_for_the_end_of_a_dispute():
     """The ticket stays paid meanwhile, so the refund terms apply as usual."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.dispute(ada.page)
         await shop.settle()
@@ -75,12 +78,15 @@ async def test_a_refund_waits_for_the_end_of_a_dispute():
         shop.double.win_dispute(ada.page)
         await shop.settle()
         assert (shop.refunds(ada), await totals(shop)) == ([2000], [2000, 0, 0, 0])
-        assert (await shop.tasks() & DISPUTE_TASKS, await house_problems(shop.house)) == (set(), [])
+        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
+            set(),
+            [],
+        )
 
 
 @in_simulated_time
 async def test_inquiry_moves_no_money_and_shows_advice_for_each_status():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         for status, advice, tasks in (
             ("warning_needs_response", "end the inquiry with a full refund", {"disputes"}),
@@ -97,26 +103,29 @@ async def test_inquiry_moves_no_money_and_shows_advice_for_each_status():
 @in_simulated_time
 async def test_disputes_from_earlier_rules_are_booked_after_the_upgrade(provider):
     """A loss that was recorded as a refund does not count twice."""
-    async with a_restored_shop(provider, 11) as shop:
+    async with restorable_shop(provider, 11) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         for buyer in (ada, bo):
-            await lose(shop, buyer)
+            await lose_dispute(shop, buyer)
             await shop.cancel(buyer)
         await shop.post(f"/v1/registrations/{bo.id}/payments", amount_minor=-2000)
         await shop.stop()
         shop._rules_version = NEWEST_RULES
         await shop.start_again()
         assert await totals(shop) == [2000, 3000, 0, 0]
-        assert (await shop.tasks() & DISPUTE_TASKS, await house_problems(shop.house)) == (set(), [])
+        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
+            set(),
+            [],
+        )
 
 
 @in_simulated_time
 async def test_a_key_that_may_not_read_disputes_is_reported():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
-        await lose(shop, ada)
+        await lose_dispute(shop, ada)
         shop.double.unreadable_resources = ("disputes",)
-        saved = await shop.house.organizer.put("/v1/payment-account", json=shop.double.account)
+        saved = await shop.platform.organizer.put("/v1/payment-account", json=shop.double.account)
         assert saved.json()["reads_disputes"] is False
         shop.double.lose_dispute(ada.page)
         await shop.settle()
@@ -128,10 +137,10 @@ async def test_a_key_that_may_not_read_disputes_is_reported():
 @in_simulated_time
 async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
     """Losing the dispute waives the fee. After the reversal, the organizer keeps the fee again."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         ada = await shop.buy("Ada")
         await shop.cancel(ada)
-        await lose(shop, ada)
+        await lose_dispute(shop, ada)
         assert (await shop.balance(ada), await totals(shop)) == (("cancelled", 0), [2000, 2500, 0, 0])
         shop.double.win_dispute(ada.page)
         await shop.settle()
@@ -140,8 +149,8 @@ async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
 
 @in_simulated_time
 async def test_console_offers_no_refund_while_the_payment_is_disputed():
-    async with a_restored_shop() as shop:
-        ada, owner = await shop.buy("Ada"), await signed_in(shop.house, shop._members)
+    async with restorable_shop() as shop:
+        ada, owner = await shop.buy("Ada"), await signed_in(shop.platform, shop._members)
         for step, is_offered in ((shop.double.dispute, False), (shop.double.win_dispute, True)):
             step(ada.page)
             await shop.settle()

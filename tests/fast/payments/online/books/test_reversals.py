@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from tests.support.console.browsing import signed_in
-from tests.support.house import strong_key
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop, balance
+from tests.support.payments.restores import balance, restorable_shop
+from tests.support.platform import strong_key
 
 MARCH, APRIL = "2031-03", "2031-04"
 SELLER = {
@@ -23,8 +23,8 @@ SELLER = {
 
 
 async def invoice(shop, buyer):
-    await shop.house.organizer.put("/v1/invoice-details", json=SELLER)
-    response = await shop.house.public.post(f"/v1/registrations/{buyer.link}/invoices", json={})
+    await shop.platform.organizer.put("/v1/invoice-details", json=SELLER)
+    response = await shop.platform.public.post(f"/v1/registrations/{buyer.link}/invoices", json={})
     assert response.status_code == 200, response.text
     return response.json()["items"][-1]["number"]
 
@@ -40,7 +40,7 @@ async def cash_minor(shop):
 
 async def store_without_mode(shop, buyer, provider_id):
     """Store the payment as release 0.9.0 did, without its live or test mode."""
-    payments = shop.house.service.base.stores.payments
+    payments = shop.platform.service.base.stores.payments
     await payments.update(
         "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), 0
     )
@@ -52,7 +52,7 @@ async def store_without_mode(shop, buyer, provider_id):
 @in_simulated_time
 async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, key, fee):
     """The tickets stay valid, and can be refunded after the live key is saved."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         live = await shop.connect(key)
         kept, refunded = await shop.buy("Kept"), await shop.buy("Refunded")
         assert (await invoice(shop, refunded)).startswith("PRACTICE")
@@ -67,10 +67,10 @@ async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, k
             [tax["total_minor"] for tax in books.job["taxes_together"]] == [await cash_minor(shop)] == [2500]
         )
         assert await shop.movements() == [("payment", 2500)]
-        ticket = (await shop.house.public.get(f"/v1/registrations/{kept.link}")).json()["registration"][
+        ticket = (await shop.platform.public.get(f"/v1/registrations/{kept.link}")).json()["registration"][
             "seats"
         ][0]["ticket"]
-        door = shop.house.client(await shop.house.new_key("check-in"))
+        door = shop.platform.client(await shop.platform.new_key("check-in"))
         assert (
             await door.post(
                 f"/v1/events/{shop.event}/check-ins", json={"ticket": ticket, "scan_id": strong_key()}
@@ -80,7 +80,7 @@ async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, k
 
 @in_simulated_time
 async def test_real_money_in_a_test_order_is_booked_and_invoiced():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
@@ -97,7 +97,7 @@ async def test_real_money_in_a_test_order_is_booked_and_invoiced():
 @in_simulated_time
 async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_evidence(history):
     """The closed month stays as it was, and the invoice gets a credit note."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         test_buyer = await shop.buy("Trial")
         await invoice(shop, test_buyer)
         if history == "refunded":
@@ -113,7 +113,7 @@ async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_eviden
         march = await shop.books(MARCH)
         await store_without_mode(shop, test_buyer, "cs_test_1")
         shop.double.moved.clear()
-        progress = shop.house.service.features.online_payments.statements._progress
+        progress = shop.platform.service.features.online_payments.statements._progress
         await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), 0)
         await shop.skip_days(1)
         await shop.buy("Ada")
@@ -133,18 +133,18 @@ async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
 
     A payment that Mollie shows as live cannot be marked as a test.
     """
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         test_buyer, real = await shop.buy("Trial"), await shop.buy("Ada")
         await store_without_mode(shop, test_buyer, "tr_unknown")
         await shop.skip_days(5)
         await store_without_mode(shop, real, real.page)
         path = f"/v1/events/{shop.event}/online-payments/{real.payment}/mark-as-test"
-        assert (await shop.house.organizer.post(path)).json()["type"].endswith("real_payment")
+        assert (await shop.platform.organizer.post(path)).json()["type"].endswith("real_payment")
         assert await cash_minor(shop) == 5000
-        owner = await signed_in(shop.house, shop._members)
+        owner = await signed_in(shop.platform, shop._members)
         assert (await owner.open(f"/console/events/{shop.event}/payments/online")).count("Mark as test") == 1
         await owner.send({})
-        assert "The payment of €25 is reversed" in owner.asked
+        assert "The payment of €25 is reversed" in owner.confirmation
         await shop.settle()
         assert (await cash_minor(shop), await shop.balance(test_buyer)) == (2500, ("confirmed", 2500))
 
@@ -152,7 +152,7 @@ async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
 @in_simulated_time
 async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
     """Rules version 12 does not distinguish test money."""
-    async with a_restored_shop(rules_version=12) as shop:
+    async with restorable_shop(rules_version=12) as shop:
         await shop.connect("rk_test_1")
         assert await shop.balance(await shop.buy("Trial")) == ("confirmed", 2500)
         await shop.stop()
@@ -165,7 +165,7 @@ async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
 @in_simulated_time
 async def test_the_sales_report_counts_only_real_money():
     """The ticket counts, but not the part of its price that test money pays for."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
@@ -179,7 +179,7 @@ async def test_the_sales_report_counts_only_real_money():
 @in_simulated_time
 async def test_the_order_page_marks_test_money():
     """Otherwise the organizer might refund it with real money. A sample invoice never has XML."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         real = await shop.buy("Ada")
         await shop.connect("rk_test_1")
         test_buyer = await shop.buy("Trial")

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop, balance
+from tests.support.payments.restores import balance, restorable_shop
 from veltrix.journal.closed_months import ClosingStore
 
 MARCH, APRIL = "2031-03", "2031-04"
@@ -19,7 +19,7 @@ MARCH, APRIL = "2031-03", "2031-04"
 @in_simulated_time
 async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees):
     """The account is older than the first event, another shop uses it, and its lists have several pages."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         double = shop.double
         double.move("charge", double.units(10_000))
         double.moved[0].at_s, double.listed = 1, 2
@@ -55,7 +55,7 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
 
 @in_simulated_time
 async def test_unreadable_balance_is_reported_and_added_to_the_closed_month_later():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         shop.double.unreadable_resources = ("balance",)
         await shop.buy("Ada")
         shop.double.pay_out("EUR")
@@ -72,13 +72,13 @@ async def test_unreadable_balance_is_reported_and_added_to_the_closed_month_late
         assert balance(completed) == {"Payments": 25, "Fees": -0.5, "Payouts": -24.5}
         assert completed.job["taxes_together"] == march.job["taxes_together"]
         assert "missing_statements" not in completed.job
-        await shop.house.organizer.delete("/v1/payment-account")
+        await shop.platform.organizer.delete("/v1/payment-account")
         assert (await shop.books(MARCH)).parts() == completed.parts()
 
 
 @in_simulated_time
 async def test_refund_with_a_lost_webhook_shows_as_a_difference():
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         shop.double.refund_in_dashboard((await shop.buy("Ada")).page, 500)
         shop.double.notices.clear()
         assert balance(await shop.books(MARCH))["Difference"] == -5
@@ -87,7 +87,7 @@ async def test_refund_with_a_lost_webhook_shows_as_a_difference():
 @in_simulated_time
 async def test_sales_open_amounts_and_a_failed_refund_are_listed():
     """The refund and its return both stay on the event's list."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.cancel(ada)
         shop.double.settle_refund(shop.double.payments[ada.page].refunds[0].id, "failed")
@@ -103,12 +103,12 @@ async def test_sales_open_amounts_and_a_failed_refund_are_listed():
 @in_simulated_time
 async def test_finances_explains_money_that_came_after_the_closing():
     """The note appears in the month of the payment and in the month in which it is booked."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.order("Ada")
         await shop.skip_days(30)
         await shop.books(MARCH)
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, day="2031-03-31")
-        owner = await signed_in(shop.house, shop._members)
+        owner = await signed_in(shop.platform, shop._members)
         assert "€25 was recorded after this month was closed" in await owner.open(
             f"/console/finances?month={MARCH}"
         )
@@ -118,11 +118,11 @@ async def test_finances_explains_money_that_came_after_the_closing():
 @in_simulated_time
 async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
     """The closed month's provider balance becomes the next opening balance."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         await shop.buy("Ada")
         await shop.skip_days(30)
         await shop.books(MARCH)
-        records = ClosingStore(shop.house.documents, shop.house.signer, shop.house.entropy)._records
+        records = ClosingStore(shop.platform.documents, shop.platform.signer, shop.platform.entropy)._records
         await records.update("acme", "1", lambda closing: replace(closing, closed_ms=0, statements={}), 0)
         assert sum(name.startswith("sheet") for name in (await shop.books(MARCH)).parts()) == 5
         assert balance(await shop.books(APRIL)) == {"Opening": 24.5, "Closing": 24.5}
@@ -131,7 +131,7 @@ async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
 @in_simulated_time
 async def test_money_for_an_expired_reservation_is_no_negative_receivable():
     """The money arrives in March, but the ticket is restored only when the payment is recorded in April."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada = await shop.order("Ada")
         await shop.skip_days(2)
         await shop.skip_days(28)
@@ -144,7 +144,7 @@ async def test_money_for_an_expired_reservation_is_no_negative_receivable():
 @in_simulated_time
 async def test_a_dispute_is_listed_while_it_is_open_at_month_end():
     """After a loss the buyer owes the amount, and after a win nobody does."""
-    async with a_restored_shop() as shop:
+    async with restorable_shop() as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.dispute(ada.page)
         shop.double.dispute(bo.page)
@@ -161,20 +161,20 @@ async def test_a_dispute_is_listed_while_it_is_open_at_month_end():
 @in_simulated_time
 async def test_the_console_asks_before_it_closes_a_month_without_its_statement():
     """Mollie's token may read payouts, but not the balance."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         shop.double.token_permissions -= {"balances.read"}
         assert not (await shop.save_account())["reads_balance"]
         await shop.skip_days(30)
-        owner = await signed_in(shop.house, shop._members)
+        owner = await signed_in(shop.platform, shop._members)
         await owner.open("/console/finances/books")
         await owner.send({"month": MARCH, "action": "workbook"})
-        assert owner.asked.startswith("Close the month without its statement? Mollie")
+        assert owner.confirmation.startswith("Close the month without its statement? Mollie")
 
 
 @in_simulated_time
 async def test_reserve_is_not_booked_as_a_fee():
     """Mollie withholds the reserve from a payment and releases it in the next month."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         await shop.buy("Ada")
         shop.double.moved[0].reserve = Decimal(10)
         await shop.skip_days(30)
@@ -191,7 +191,7 @@ async def test_reserve_is_not_booked_as_a_fee():
 @in_simulated_time
 async def test_paypal_at_mollie_bypasses_the_balance():
     """A card payment that the statement lacks is still a difference."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         shop.double.pay((await shop.check_out(await shop.order("Ada", 2))).page, "paypal")
         await shop.buy("Bo")
         shop.double.moved.clear()
@@ -202,7 +202,7 @@ async def test_paypal_at_mollie_bypasses_the_balance():
 @in_simulated_time
 async def test_a_conversion_leaves_one_currency_and_enters_the_other(provider, currency, fee):
     """The refund is converted too. BGN is a retired currency."""
-    async with a_restored_shop(provider) as shop:
+    async with restorable_shop(provider) as shop:
         shop.double.account_currency, shop.double.exchange_rate = currency, Decimal(2)
         await shop.cancel(await shop.buy("Ada"))
         books = await shop.books(MARCH)
@@ -213,7 +213,7 @@ async def test_a_conversion_leaves_one_currency_and_enters_the_other(provider, c
 @in_simulated_time
 async def test_a_long_statement_stays_within_the_providers_rate():
     """The requests for single payments count too."""
-    async with a_restored_shop("mollie") as shop:
+    async with restorable_shop("mollie") as shop:
         for _ in range(60):
             shop.double.sell_in_other_shop("order")
         times = []

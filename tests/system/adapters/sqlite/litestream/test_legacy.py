@@ -12,8 +12,8 @@ from anyio.from_thread import start_blocking_portal
 
 from tests.support.e2e.running import until
 from tests.support.replica.damage import add_spare_page, damage_spare_page
-from tests.support.replica.replicating import caught_up, newest, replicating
-from tests.support.replica.storage import an_s3_server, path_with_old_litestream
+from tests.support.replica.replicating import newest_session, replicating, wait_until_caught_up
+from tests.support.replica.storage import path_with_old_litestream, running_s3_server
 from veltrix.adapters.sqlite.litestream.legacy import GuardedCheckpoints, is_complete
 from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, write_manifest
 from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Litestream, ReplicatedFile
@@ -29,7 +29,7 @@ LARGE = 1 << 20
 YEARS_S = 1e9
 
 
-class Network:
+class FaultyProxy:
     """Relays to the server. Calls `fault` once, when a connection has sent a part of a large file."""
 
     def __init__(self, port):
@@ -72,7 +72,7 @@ class ReplicatedLog:
 
     @property
     def litestream(self):
-        return newest(self.replica)
+        return newest_session(self.replica)
 
     def write(self, size=10):
         """Write a new table, whose separate pages keep later uploads from masking a lost one."""
@@ -107,7 +107,7 @@ class ReplicatedLog:
 
     async def replicate_a_write(self, replicator):
         self.write()
-        await caught_up(replicator)
+        await wait_until_caught_up(replicator)
 
     async def run(self, *levels):
         """Replicate until there is a snapshot and a file at each of `levels`."""
@@ -140,9 +140,9 @@ def accepts_uploads(storage):
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     """Run the SFTP server and its proxy in a separate thread, because the tests block."""
-    storage = an_s3_server(tmp_path_factory.mktemp("sftp"))
+    storage = running_s3_server(tmp_path_factory.mktemp("sftp"))
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(storage) as running:
-        network = Network(urlsplit(running.sftp_settings["VELTRIX_REPLICA_URL"]).port)
+        network = FaultyProxy(urlsplit(running.sftp_settings["VELTRIX_REPLICA_URL"]).port)
         relay = portal.call(asyncio.start_server, network.relay, "127.0.0.1", 0)
         yield running.sftp_settings, network, relay.sockets[0].getsockname()[1]
         portal.call(relay.close)
@@ -248,7 +248,7 @@ async def test_a_trial_restore_reports_a_gap_until_it_is_closed(replica, monkeyp
     for name in ("FIRST_TRIAL", "TRIAL", "TRIAL_RETRY", "EXPIRY"):
         monkeypatch.setattr(limits, f"REPLICA_{name}_S", 0.2)
     with replica.replicating() as replicator:
-        await caught_up(replicator)
+        await wait_until_caught_up(replicator)
         await until(lambda: replica.has_complete(SNAPSHOT) and replicator.status.restored_ms, "a first trial")
         await replica.replicate_a_write(replicator)
         needed = replica.uploads(0)[-1]

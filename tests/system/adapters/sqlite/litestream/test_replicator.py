@@ -8,7 +8,7 @@ from contextlib import closing, nullcontext, suppress
 import pytest
 
 from tests.support.e2e.running import until
-from tests.support.replica.replicating import caught_up, newest, replicating
+from tests.support.replica.replicating import newest_session, replicating, wait_until_caught_up
 from tests.support.replica.storage import path_with_old_litestream, replica_settings
 from veltrix.adapters.sqlite import DocumentsFile, SqliteVault
 from veltrix.adapters.sqlite.litestream.manifest import read_manifest
@@ -53,7 +53,7 @@ def execute(replica, script, name="log.db"):
         database.executescript(script)
 
 
-def holders(directory, key):
+def files_with_key(directory, key):
     """Find files that contain the middle of a random key, which survives compression."""
     matches = []
     for file in directory.rglob("*"):
@@ -76,7 +76,7 @@ def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
                 with wal.open("rb") as header:
                     salts.add(header.read(24))
                 time.sleep(0.002)
-        download_latest(newest(replica), "log.db", tmp_path)
+        download_latest(newest_session(replica), "log.db", tmp_path)
         with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
             assert set(restored.execute("SELECT * FROM rows")) == set(log.execute("SELECT * FROM rows"))
 
@@ -90,18 +90,18 @@ async def test_destroyed_key_is_in_no_local_or_replica_file_after_retention(repl
     vault = await SqliteVault.open(tmp_path / "data/vault.db")
     with replicating(replica):
         (erased, secret), (_, kept) = await vault.reserve(2)
-        await until(lambda: bool(holders(tmp_path / "replica", secret)), "the key in the replica")
+        await until(lambda: bool(files_with_key(tmp_path / "replica", secret)), "the key in the replica")
         await vault.destroy([erased])
-        await until(lambda: not holders(tmp_path, secret), "the end of the key")
+        await until(lambda: not files_with_key(tmp_path, secret), "the end of the key")
     await vault.close()
-    download_latest(newest(replica), "vault.db", tmp_path)
+    download_latest(newest_session(replica), "vault.db", tmp_path)
     assert kept in (tmp_path / "vault.db").read_bytes()
 
 
 async def test_other_data_does_not_replace_a_replica(replica, tmp_path):
     """Another installation needs an empty destination, and is not fenced by this one."""
     with replicating(replica) as first:
-        await caught_up(first)
+        await wait_until_caught_up(first)
     execute(replica, "CREATE TABLE identity AS SELECT 'another log'")
     (replica.directory / "generation.json").unlink()
     before = replica.sessions()
@@ -135,7 +135,7 @@ async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path
             await unmount("other")
         (tmp_path / "disk").rename(disk)
         await replicate_a_row()
-    download_latest(newest(replica), "log.db", tmp_path)
+    download_latest(newest_session(replica), "log.db", tmp_path)
     with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
         assert len(restored.execute("SELECT * FROM rows").fetchall()) == 2 + is_replaced
 
@@ -143,11 +143,11 @@ async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path
 async def test_restore_ignores_an_incomplete_last_upload(replica, tmp_path):
     with replicating(replica) as replicator:
         await until(lambda: replicator.status.synced_ms > 0, "the replica")
-    following = f"{newest(replica).transactions('log.db')[0] + 1:016x}"
+    following = f"{newest_session(replica).transactions('log.db')[0] + 1:016x}"
     (
         tmp_path / f"replica/generations/{replica.sessions()[-1]}/log.db/ltx/0/{following}-{following}.ltx"
     ).touch()
-    download_latest(newest(replica), "log.db", tmp_path)
+    download_latest(newest_session(replica), "log.db", tmp_path)
     assert read_manifest(tmp_path / "log.db") == read_manifest(tmp_path / "data/log.db")
 
 
@@ -155,12 +155,12 @@ async def test_a_snapshot_that_overtook_its_transactions_hides_no_later_write(re
     """A kill has left a snapshot without its transactions. The next session does not build on either."""
     for number in range(2):
         with replicating(replica) as replicator:
-            await caught_up(replicator)
+            await wait_until_caught_up(replicator)
             execute(replica, f"INSERT INTO rows VALUES ({number})")
             await until(lambda: any(tmp_path.glob("replica/**/log.db/ltx/9/*.ltx")), "the snapshot")
         for file in tmp_path.glob("replica/**/log.db/ltx/[012]/*.ltx") if number == 0 else ():
             file.unlink()
-    download_latest(newest(replica), "log.db", tmp_path)
+    download_latest(newest_session(replica), "log.db", tmp_path)
     with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
         assert restored.execute("SELECT * FROM rows").fetchall() == [(0,), (1,)]
 
@@ -168,12 +168,12 @@ async def test_a_snapshot_that_overtook_its_transactions_hides_no_later_write(re
 async def test_an_emptied_replica_is_copied_again_and_remembered(replica, tmp_path):
     """The loss is noticed although no data changes."""
     with replicating(replica) as replicator:
-        await caught_up(replicator)
+        await wait_until_caught_up(replicator)
         assert not replicator.status.emptied_ms
         (tmp_path / "replica/generations").rename(tmp_path / "deleted")
         await until(lambda: replicator.status.emptied_ms, replicator.status)
-        await caught_up(replicator)
-    download_latest(newest(replica), "log.db", tmp_path)
+        await wait_until_caught_up(replicator)
+    download_latest(newest_session(replica), "log.db", tmp_path)
 
 
 async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tmp_path):
@@ -185,7 +185,7 @@ async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tm
     copied_ns = set()
     for _ in range(2):
         with replicating(replica) as replicator:
-            await caught_up(replicator)
+            await wait_until_caught_up(replicator)
         copied_ns.add((copies / "kept").stat().st_mtime_ns)
     assert len(copied_ns) == 1
     (files / "erased").unlink()
@@ -199,20 +199,20 @@ async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tm
 
     assert (replica.sessions(), replica.storage.names("files")) == ([owner], ["kept"])
     assert sorted(replica.storage.names("generations")) == [str(owner), f"{owner}.complete"]
-    download_latest(newest(replica), "log.db", tmp_path)
+    download_latest(newest_session(replica), "log.db", tmp_path)
 
 
 async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tmp_path):
     """The earlier copy has never replicated, and must not take over when its machine returns."""
     with replicating(replica) as replicator:
-        await caught_up(replicator)
+        await wait_until_caught_up(replicator)
     earlier, later = (replica_in(shutil.copytree(replica.directory, tmp_path / name)) for name in "ab")
     begin_generation(earlier.directory, 5)
     await until(lambda: time.time() * 1000 > Claim.load(earlier.directory).session.generation + 1, "time")
     begin_generation(later.directory, 7)
     replica.require_owner(replica.sessions())
     with replicating(later) as replicator:
-        await caught_up(replicator)
+        await wait_until_caught_up(replicator)
     for outdated in (replica, earlier):
         with replicating(outdated) as replicator:
             replicator.has_tried.wait(60)

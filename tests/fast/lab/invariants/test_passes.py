@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.conference import of_decision
+from tests.support.domain.conference import registration_after
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from tests.support.rules_versions import CARDS
 from veltrix.domain import commands as ask
@@ -22,7 +22,7 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     spec = event_spec(slug="card", categories=(category("card", card=PassTerms(1, 60, "std")),))
     sale, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
     judgements = [partition.register(sale, "card")]
-    card = of_decision(judgements[0])
+    card = registration_after(judgements[0])
 
     def violations():
         events = [partition.event(sale), partition.event(date)]
@@ -43,5 +43,5 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
         )
         assert (len(judgements[-1].facts), violations()) == (2, [])
     judgements.append(partition.register(date, visit=PassVisit("vis_2", card.id)))
-    seat = of_decision(judgements[-1])
+    seat = registration_after(judgements[-1])
     assert violations() == [f"{seat.id}: the seat has no visit of {card.id}"]

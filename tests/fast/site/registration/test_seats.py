@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from tests.support.house import a_house
 from tests.support.notification.mails import notice_data, registration, rendered
+from tests.support.platform import running_platform
 from tests.support.printing import pages_of, text_of
+from tests.support.seats import THEATRE, party
 from tests.support.site.outline import Outline
-from tests.support.spots import THEATRE, party
 from veltrix.domain.facts import SPOTS_CHANGED
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.seats.hall import parse_hall
@@ -16,39 +16,39 @@ from veltrix.kit.seat_maps import MapTicket, SeatMap
 
 async def test_each_order_shows_its_own_seats_and_warnings():
     """Orders that look alike share a rendering, but not their seats."""
-    async with a_house() as house:
-        event = await house.open_event(**THEATRE)
+    async with running_platform() as platform:
+        event = await platform.open_event(**THEATRE)
         for name, wishes, seat, replaced, apart in (
             ("Ada", ("A/1", "A/2"), "Row A, seat 2", False, False),
             ("Bo", ("B/1", "B/2"), "Row B, seat 2", False, False),
             ("Cy", ("A/1", "A/2"), "Row A, seat 3", True, False),
             ("Di", ("C/1", "C/8"), "Row C, seat 8", False, True),
         ):
-            link = (await house.register(event, party(name, *wishes))).json()["link"]
-            page = (await house.public.get(f"/r/{link}?all=1")).text
+            link = (await platform.register(event, party(name, *wishes))).json()["link"]
+            page = (await platform.public.get(f"/r/{link}?all=1")).text
             assert seat in page
             assert ("nearest seats" in page, "not all next to" in page) == (replaced, apart)
-            assert seat in (await house.public.get(f"/r/{link}/tickets")).text
+            assert seat in (await platform.public.get(f"/r/{link}/tickets")).text
 
 
 def test_mail_names_each_seat_and_escapes_the_section_name():
     order = registration()
-    seats = tuple(replace(seat, spot=f"<Box>/A/{number}") for number, seat in enumerate(order.seats, 1))
-    mail = rendered(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=seats)))
+    tickets = tuple(replace(ticket, spot=f"<Box>/A/{number}") for number, ticket in enumerate(order.seats, 1))
+    mail = rendered(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=tickets)))
     assert "<Box> · Row A, seat 1 · " in mail.text
     assert "&lt;Box&gt; · Row A, seat 2" in mail.html
 
 
 async def test_checkout_stops_before_payment_if_the_requested_seat_was_replaced():
-    async with a_house() as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(**THEATRE, payment={"online": {}})
+    async with running_platform() as platform:
+        await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await platform.open_event(**THEATRE, payment={"online": {}})
         for name, stops in (("Ada", False), ("Bo", True)):
-            link = (await house.register(event, party(name, "A/1"))).json()["link"]
-            response = await house.public.get(f"/r/{link}/checkout")
+            link = (await platform.register(event, party(name, "A/1"))).json()["link"]
+            response = await platform.public.get(f"/r/{link}/checkout")
             assert response.headers["location"].endswith("done=register") == stops
         details = {"n.std": "2", "step": "details", "redraw": "spots"}
-        assert 'name="s1.spot"' in (await house.public.post(f"/e/{event}", data=details)).text
+        assert 'name="s1.spot"' in (await platform.public.post(f"/e/{event}", data=details)).text
 
 
 def test_three_consecutive_seat_numbers_are_shown_as_a_range():
@@ -60,7 +60,7 @@ def test_the_mail_marks_every_changed_seat():
     """The recorded fact names only the first changed seat."""
     order = registration()
     before, after = (
-        replace(order, seats=tuple(replace(seat, spot=f"/{row}/{seat.number}") for seat in order.seats))
+        replace(order, seats=tuple(replace(ticket, spot=f"/{row}/{ticket.number}") for ticket in order.seats))
         for row in "AB"
     )
     data = notice_data(NoticeKind.MOVED, about=after)
@@ -73,33 +73,35 @@ def test_the_mail_marks_every_changed_seat():
 
 async def test_a_wheelchair_ticket_names_its_companion_seat():
     """The ticket's seat map offers only wheelchair spaces."""
-    async with a_house() as house:
+    async with running_platform() as platform:
         categories = [{"key": "std", "pools": ["wheelchair"]}, {"key": "other", "pools": ["main"]}]
-        event = await house.open_event(hall="[main]\nA: 1w 2c 3-8", choose_spots=True, categories=categories)
-        link = (await house.register(event)).json()["link"]
-        assert "Row A, seats 1, 2" in (await house.public.get(f"/r/{link}/tickets")).text
-        (printed,) = pages_of(await house.public.get(f"/r/{link}/tickets.pdf"))
+        event = await platform.open_event(
+            hall="[main]\nA: 1w 2c 3-8", choose_spots=True, categories=categories
+        )
+        link = (await platform.register(event)).json()["link"]
+        assert "Row A, seats 1, 2" in (await platform.public.get(f"/r/{link}/tickets")).text
+        (printed,) = pages_of(await platform.public.get(f"/r/{link}/tickets.pdf"))
         assert "Row A, seats 1, 2" in text_of(printed)
-        page = (await house.public.get(f"/r/{link}/spots")).text
+        page = (await platform.public.get(f"/r/{link}/spots")).text
         assert page.count("data-point") == page.count("Row A, seats 1, 2") == 1
-        assert (await house.public.get(f"/e/{event}")).text.count("companion seat included") == 1
+        assert (await platform.public.get(f"/e/{event}")).text.count("companion seat included") == 1
 
 
 async def test_seats_in_a_large_hall_are_changed_without_a_script():
     """The list has one part of the hall. After a refusal, the same dialog takes another seat."""
-    async with a_house() as house:
-        event = await house.open_event(**THEATRE | {"hall": "= Stalls\n[main]\n1-20: 1-60"})
-        await house.register(event, party("Ada", "20/1"))
-        path = f"/r/{(await house.register(event, party('Bo', '1/1'))).json()['link']}/spots"
-        page = await house.public.get(path)
+    async with running_platform() as platform:
+        event = await platform.open_event(**THEATRE | {"hall": "= Stalls\n[main]\n1-20: 1-60"})
+        await platform.register(event, party("Ada", "20/1"))
+        path = f"/r/{(await platform.register(event, party('Bo', '1/1'))).json()['link']}/spots"
+        page = await platform.public.get(path)
         assert "Stalls/20/2" not in page.text
         rear = {"hall_part": "Stalls 11\N{EN DASH}20", "redraw": "spots"}
-        page = await house.public.post(path, data=Outline(page.text).values | rear)
+        page = await platform.public.post(path, data=Outline(page.text).values | rear)
         assert ('"Stalls/20/1"' in page.text, '"Stalls/20/2"' in page.text) == (False, True)
-        for spot, status in (("Stalls/20/1", 409), ("Stalls/20/2", 303)):
-            page = await house.public.post(path, data=Outline(page.text).values | {"spot.2": spot})
+        for seat, status in (("Stalls/20/1", 409), ("Stalls/20/2", 303)):
+            page = await platform.public.post(path, data=Outline(page.text).values | {"spot.2": seat})
             assert page.status_code == status
-        assert "Row 20, seat 2" in (await house.public.get(page.headers["location"])).text
+        assert "Row 20, seat 2" in (await platform.public.get(page.headers["location"])).text
 
 
 def test_maps_share_their_lists_but_not_the_choice():
@@ -117,9 +119,9 @@ def test_maps_share_their_lists_but_not_the_choice():
 
 async def test_a_seat_is_written_in_the_direction_of_the_page():
     """A ticket type in Latin letters must not reorder the Arabic words for row and seat."""
-    async with a_house() as house:
-        event = await house.open_event(**THEATRE, languages=["en", "ar"])
-        link = (await house.register(event, party("Ada", "A/1"))).json()["link"]
+    async with running_platform() as platform:
+        event = await platform.open_event(**THEATRE, languages=["en", "ar"])
+        link = (await platform.register(event, party("Ada", "A/1"))).json()["link"]
         for path in "", "/tickets":
-            page = (await house.public.get(f"/r/{link}{path}?lang=ar")).text
+            page = (await platform.public.get(f"/r/{link}{path}?lang=ar")).text
             assert f'<p class="big">{spots_label(["Stalls/A/1"], "ar")}</p>' in page

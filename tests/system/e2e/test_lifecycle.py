@@ -8,10 +8,10 @@ import sqlite3
 
 import httpx
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 
 
-def _plant(platform: Platform, *values: bytes) -> None:
+def _insert_raw_records(platform: ServerProcess, *values: bytes) -> None:
     """Insert records directly into the log, bypassing the adapter's validation."""
     database = sqlite3.connect(platform.directory / "log.db")
     try:
@@ -26,7 +26,9 @@ def _plant(platform: Platform, *values: bytes) -> None:
         database.close()
 
 
-async def test_registration_is_mailed_readable_by_its_link_and_cancellable(shared_platform: Platform) -> None:
+async def test_registration_is_mailed_readable_by_its_link_and_cancellable(
+    shared_platform: ServerProcess,
+) -> None:
     key = await shared_platform.key()
     event = await shared_platform.open_event(key)
     async with shared_platform.public() as http:
@@ -50,7 +52,7 @@ async def test_registration_is_mailed_readable_by_its_link_and_cancellable(share
         await until(lambda: len(shared_platform.mails("person101@")) == 2, "the second mail")
 
 
-async def test_graceful_stop_under_load_loses_no_accepted_registration(platform: Platform) -> None:
+async def test_graceful_stop_under_load_loses_no_accepted_registration(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     async with platform.public() as http:
@@ -81,7 +83,7 @@ async def test_graceful_stop_under_load_loses_no_accepted_registration(platform:
     assert code == 0, out
 
 
-async def test_second_server_on_the_same_data_directory_is_refused(shared_platform: Platform) -> None:
+async def test_second_server_on_the_same_data_directory_is_refused(shared_platform: ServerProcess) -> None:
     code, out = await shared_platform.run("serve", "--port", "0")
     assert code == 3
     assert "Traceback" not in out
@@ -89,12 +91,14 @@ async def test_second_server_on_the_same_data_directory_is_refused(shared_platfo
 
 
 async def test_malformed_unknown_and_oversized_log_records_do_not_block_the_partition(
-    platform: Platform,
+    platform: ServerProcess,
 ) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     assert await platform.stop() == 0
-    _plant(platform, b"\x00garbage", b'{"v":99}', b'{"v":1,"kind":"fly"}', b'{"v":1}' + b" " * 98_304)
+    _insert_raw_records(
+        platform, b"\x00garbage", b'{"v":99}', b'{"v":1,"kind":"fly"}', b'{"v":1}' + b" " * 98_304
+    )
     await platform.start()
     async with platform.public() as http:
         response = await http.post(
@@ -105,7 +109,7 @@ async def test_malformed_unknown_and_oversized_log_records_do_not_block_the_part
     assert code == 0, out
 
 
-async def test_audit_fails_and_names_the_table_after_the_ledger_is_altered(platform: Platform) -> None:
+async def test_audit_fails_and_names_the_table_after_the_ledger_is_altered(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     async with platform.public() as http:
@@ -127,7 +131,7 @@ async def test_audit_fails_and_names_the_table_after_the_ledger_is_altered(platf
     assert "VERDICT FAIL" in out
 
 
-async def test_log_that_does_not_match_the_ledger_stops_intake(platform: Platform) -> None:
+async def test_log_that_does_not_match_the_ledger_stops_intake(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     assert await platform.stop() == 0

@@ -71,7 +71,7 @@ QUICK = Settings(
     key_block=50, keys_reserved_low=50, line_shown_after_s=5.0, wait_default_s=5.0, stop_timeout_s=5.0
 )
 
-TURNS = 1_000
+SPINS_BEFORE_SLEEP = 1_000
 """How often `until` yields to other tasks before it starts to sleep between checks."""
 POLL_S = 0.004
 """The pause between polling requests. Without it, each step of background work would cost a request."""
@@ -118,7 +118,7 @@ class QuickLog(MemoryLog):
         return await super().read(partition, offset, max_records, min(wait_s, 0.01))
 
 
-class Inside:
+class FakeDestinations:
     """A webhook URL validator that rejects only 127.0.0.1."""
 
     async def judge(self, url: str) -> Finding | None:
@@ -138,7 +138,7 @@ class AcceptingMailServers:
         return InboxPage([], InboxPosition(), False)
 
 
-class House:
+class Platform:
     """The services with their ports, and clients for them."""
 
     def __init__(
@@ -165,7 +165,7 @@ class House:
         self.notification_ports = NotificationPorts(
             self.notification_settings,
             self.notices,
-            changes.pop("destinations", None) or Inside(),
+            changes.pop("destinations", None) or FakeDestinations(),
             b"t" * 32,
             TemplatePreviews(SenderIdentity("Acme", "acme@example.org", "http://house"), built_in_texts()),
             self.notices,
@@ -299,21 +299,21 @@ class House:
 
 
 @asynccontextmanager
-async def a_house(
+async def running_platform(
     settings: Settings = QUICK, *, deciding: bool = True, **changes: Any
-) -> AsyncIterator[House]:
+) -> AsyncIterator[Platform]:
     """Run a platform whose `organizer` client has an admin API key."""
-    house = House(settings, **changes)
+    platform = Platform(settings, **changes)
     if deciding:
-        await house.decide()
-    await house.service.start()
-    house.key = await house.new_key("read", "write", "check-in", "admin")
-    house.organizer = house.client(house.key)
+        await platform.decide()
+    await platform.service.start()
+    platform.key = await platform.new_key("read", "write", "check-in", "admin")
+    platform.organizer = platform.client(platform.key)
     try:
-        yield house
+        yield platform
     finally:
-        await house.service.stop()
-        await house.pause()
+        await platform.service.stop()
+        await platform.pause()
 
 
 def quick(**changes: Any) -> Settings:
@@ -327,15 +327,15 @@ async def until(condition: Any, timeout_s: float = 30.0) -> None:
         for turn in itertools.count():
             if condition():  # there is no event to wait for
                 return
-            await asyncio.sleep(0 if turn < TURNS else POLL_S)
+            await asyncio.sleep(0 if turn < SPINS_BEFORE_SLEEP else POLL_S)
 
 
-async def notices_of(house: House) -> Counter[NoticeKind]:
+async def notices_of(platform: Platform) -> Counter[NoticeKind]:
     """How many mails of each kind follow from the facts so far."""
     facts = [
         numbered
-        for number in range(house.log.identity.partitions)
-        for numbered in await house.ledger.facts(number, 0, 1_000)
+        for number in range(platform.log.identity.partitions)
+        for numbered in await platform.ledger.facts(number, 0, 1_000)
     ]
     return Counter(addressee.kind for numbered in facts for addressee in addressees(numbered.fact))
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway, rows
-from tests.support.conformance.ticketing_examples import registered, with_guest
+from tests.support.conformance.ticketing_examples import register_with_addons, with_guest
 from tests.support.domain.partition import event_spec
 from veltrix.domain.commands import AdoptRules, Cancel, ChangeSeats
 from veltrix.domain.limits import NEWEST_RULES
@@ -18,36 +18,36 @@ from veltrix.ports.errors import Fenced, Rejected
 
 async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
     owner = await gateway(ledger)
-    await owner.decide(owner.ask(AdoptRules(NEWEST_RULES)))
+    await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))
 
 
 async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: Subject[WholeLedger]):
-    owner, event = await _theatre(ledger.it)
-    first = await registered(owner, event, tickets=2)
-    await owner.decide(owner.ask(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
-    assert await ledger.it.taken_spots(event) == {"/A/1": 2, "/A/2": 1}
-    await owner.decide(owner.ask(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
-    stored = [row async for table, row in ledger.it.rows() if table == "spots"]
+    owner, event = await _theatre(ledger.adapter)
+    first = await register_with_addons(owner, event, tickets=2)
+    await owner.decide(owner.envelope(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
+    assert await ledger.adapter.taken_spots(event) == {"/A/1": 2, "/A/2": 1}
+    await owner.decide(owner.envelope(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
+    stored = [row async for table, row in ledger.adapter.rows() if table == "spots"]
     assert stored == [(event, "/A/1", 3), (event, "/A/2", 4)]
-    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert state.taken_spots == {"/A/1", "/A/2"}
 
 
 async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: Subject[WholeLedger]):
     """Fencing is checked first, so a stale batch raises `Fenced` instead."""
-    owner, event = await _theatre(ledger.it)
-    first = await registered(owner, event)
-    before = await rows(ledger.it)
+    owner, event = await _theatre(ledger.adapter)
+    first = await register_with_addons(owner, event)
+    before = await rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for other in first, second:
         double_booked = replace(third, seats=(replace(third.seats[0], spot=other.seats[0].spot),))
         invalid = replace(changes, registrations=[second, double_booked])
         with pytest.raises(Rejected, match="spot"):
-            await ledger.it.commit(invalid)
-        assert await rows(ledger.it) == before
-    await ledger.it.commit(changes)
+            await ledger.adapter.commit(invalid)
+        assert await rows(ledger.adapter) == before
+    await ledger.adapter.commit(changes)
     with pytest.raises(Fenced):
-        await ledger.it.commit(invalid)
+        await ledger.adapter.commit(invalid)

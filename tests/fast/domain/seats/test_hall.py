@@ -14,7 +14,7 @@ def test_a_plan_determines_capacities_and_is_written_as_it_was_typed():
     """Blocked seats and companion seats do not count."""
     hall = parse_hall(PLAN)
     assert hall.capacities == {"front": 95, "wheelchair": 1, "box": 2}
-    assert [spot.number for spot in hall.rows[-1].cells] == list("53124")
+    assert [seat.number for seat in hall.rows[-1].cells] == list("53124")
     assert hall.companion_of(hall.spots["Stalls/F/1"]).number == "2"
     assert write_hall(hall.sections) == PLAN
 

@@ -26,7 +26,7 @@ KIND = FactKind
 STATUS = RegistrationStatus
 
 
-class Story:
+class EventHistory:
     """A builder for the hand-written facts of one event."""
 
     def __init__(self, capacity: int, mode: WaitlistMode = WaitlistMode.STRICT) -> None:
@@ -46,7 +46,7 @@ class Story:
         self.seats = 0
         self._add(Fact(KIND.EVENT_OPENED, "evt_1", "acme", event_after=self.event))
 
-    def comes(self, name: str, status: RegistrationStatus, seats: int = 1, **changes: object) -> None:
+    def register(self, name: str, status: RegistrationStatus, seats: int = 1, **changes: object) -> None:
         """Add the fact for a new registration."""
         numbers = range(self.seats + 1, self.seats + seats + 1)
         self.seats += seats
@@ -68,13 +68,13 @@ class Story:
         }
         self._put(kinds[status], name, replace(new, **changes))  # type: ignore[arg-type]  # by the dataclass
 
-    def becomes(self, name: str, kind: FactKind, status: RegistrationStatus, **changes: object) -> None:
+    def change(self, name: str, kind: FactKind, status: RegistrationStatus, **changes: object) -> None:
         """Add a fact that changes the named person's registration."""
         before = self.people[name]
         after = replace(before, status=status, version=before.version + 1)
         self._put(kind, name, replace(after, **changes))  # type: ignore[arg-type]  # by the dataclass
 
-    def complaints(self) -> str:
+    def violations(self) -> str:
         return "\n".join(check_seats(self.facts))
 
     def _put(self, kind: FactKind, name: str, registration: Registration) -> None:
@@ -89,31 +89,31 @@ class Story:
 
 
 def test_valid_history_has_no_violations():
-    history = Story(2)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.comes("ben", STATUS.HELD, hold_deadline_ms=3_000, hold_number=1)
-    history.comes("cat", STATUS.WAITLISTED)
-    history.becomes("ben", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
-    history.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    assert history.complaints() == ""
+    history = EventHistory(2)
+    history.register("ann", STATUS.CONFIRMED)
+    history.register("ben", STATUS.HELD, hold_deadline_ms=3_000, hold_number=1)
+    history.register("cat", STATUS.WAITLISTED)
+    history.change("ben", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
+    history.change("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    assert history.violations() == ""
 
 
 def test_oversold_pool_is_reported():
-    history = Story(1)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.comes("ben", STATUS.CONFIRMED)
-    assert "pool main of evt_1: 2 taken, 1 allowed" in history.complaints()
+    history = EventHistory(1)
+    history.register("ann", STATUS.CONFIRMED)
+    history.register("ben", STATUS.CONFIRMED)
+    assert "pool main of evt_1: 2 taken, 1 allowed" in history.violations()
 
 
 def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
-    history = Story(2)
-    history.comes("ann", STATUS.CONFIRMED, seats=2)
+    history = EventHistory(2)
+    history.register("ann", STATUS.CONFIRMED, seats=2)
     spec = replace(history.event.spec, pools=(PoolSpec("main", 1),))
     history._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(history.event, spec=spec)))
-    assert history.complaints() == ""
-    history.comes("ben", STATUS.CONFIRMED)
-    assert "3 taken, 2 allowed" in history.complaints()
+    assert history.violations() == ""
+    history.register("ben", STATUS.CONFIRMED)
+    assert "3 taken, 2 allowed" in history.violations()
 
 
 @pytest.mark.parametrize(
@@ -126,99 +126,99 @@ def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
     ],
 )
 def test_invalid_status_transition_is_reported(kind, status, message):
-    history = Story(5)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.becomes("ann", kind, status)
-    assert message in history.complaints()
+    history = EventHistory(5)
+    history.register("ann", STATUS.CONFIRMED)
+    history.change("ann", kind, status)
+    assert message in history.violations()
 
 
 def test_hold_expiring_before_its_deadline_is_reported():
-    history = Story(5)
-    history.comes("ann", STATUS.HELD, hold_deadline_ms=60_000, hold_number=1)
-    history.becomes("ann", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
-    assert "57000 ms before its deadline" in history.complaints()
+    history = EventHistory(5)
+    history.register("ann", STATUS.HELD, hold_deadline_ms=60_000, hold_number=1)
+    history.change("ann", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
+    assert "57000 ms before its deadline" in history.violations()
 
 
 def test_gap_in_registration_versions_is_reported():
-    history = Story(5)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.becomes("ann", KIND.REGISTRATION_CHANGED, STATUS.CONFIRMED, version=5)
-    assert "version 5 after 1" in history.complaints()
+    history = EventHistory(5)
+    history.register("ann", STATUS.CONFIRMED)
+    history.change("ann", KIND.REGISTRATION_CHANGED, STATUS.CONFIRMED, version=5)
+    assert "version 5 after 1" in history.violations()
 
 
 @pytest.mark.parametrize("mode", WaitlistMode)
 def test_newcomer_overtaking_the_waitlist_is_reported(mode):
-    history = Story(1, mode)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.comes("ben", STATUS.WAITLISTED)
-    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    history.comes("cat", STATUS.CONFIRMED)
-    assert "a newcomer gets seats, while reg_ben waits" in history.complaints()
+    history = EventHistory(1, mode)
+    history.register("ann", STATUS.CONFIRMED)
+    history.register("ben", STATUS.WAITLISTED)
+    history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.register("cat", STATUS.CONFIRMED)
+    assert "a newcomer gets seats, while reg_ben waits" in history.violations()
 
 
 def test_promotion_out_of_order_is_reported():
-    history = Story(1)
-    history.comes("ann", STATUS.CONFIRMED)
-    history.comes("ben", STATUS.WAITLISTED)
-    history.comes("cat", STATUS.WAITLISTED)
-    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    history.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    assert "is promoted before reg_ben" in history.complaints()
+    history = EventHistory(1)
+    history.register("ann", STATUS.CONFIRMED)
+    history.register("ben", STATUS.WAITLISTED)
+    history.register("cat", STATUS.WAITLISTED)
+    history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.change("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    assert "is promoted before reg_ben" in history.violations()
 
 
 def test_waiting_despite_enough_free_seats_is_reported():
-    history = Story(2)
-    history.comes("ann", STATUS.CONFIRMED, seats=2)
-    history.comes("ben", STATUS.WAITLISTED)
-    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in history.complaints()
-    too_few_seats = Story(1)
-    too_few_seats.comes("ann", STATUS.WAITLISTED, seats=2)
-    assert too_few_seats.complaints() == ""
+    history = EventHistory(2)
+    history.register("ann", STATUS.CONFIRMED, seats=2)
+    history.register("ben", STATUS.WAITLISTED)
+    history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in history.violations()
+    too_few_seats = EventHistory(1)
+    too_few_seats.register("ann", STATUS.WAITLISTED, seats=2)
+    assert too_few_seats.violations() == ""
 
 
 def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
-    history = Story(5)
-    history.comes("ann", STATUS.CONFIRMED)
-    checked_in = tuple(replace(seat, checked_in_ms=3_000) for seat in history.people["ann"].seats)
+    history = EventHistory(5)
+    history.register("ann", STATUS.CONFIRMED)
+    checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.people["ann"].seats)
     not_checked_in = history.people["ann"].seats
-    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
-    history.becomes("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=not_checked_in)
-    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
-    assert history.complaints() == ""
-    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
-    assert "seat 1 was already in" in history.complaints()
-    history.comes("ben", STATUS.HELD, hold_deadline_ms=90_000, hold_number=1)
-    history.becomes("ben", KIND.SEAT_CHECKED_IN, STATUS.HELD, seats=checked_in)
-    assert "a ticket of a held registration was scanned" in history.complaints()
+    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    history.change("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=not_checked_in)
+    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    assert history.violations() == ""
+    history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    assert "seat 1 was already in" in history.violations()
+    history.register("ben", STATUS.HELD, hold_deadline_ms=90_000, hold_number=1)
+    history.change("ben", KIND.SEAT_CHECKED_IN, STATUS.HELD, seats=checked_in)
+    assert "a ticket of a held registration was scanned" in history.violations()
 
 
 def test_ticket_number_shared_by_two_registrations_is_reported():
-    history = Story(5)
-    history.comes("ann", STATUS.CONFIRMED)
+    history = EventHistory(5)
+    history.register("ann", STATUS.CONFIRMED)
     history.seats = 0
-    history.comes("ben", STATUS.CONFIRMED)
-    assert "seat 1 of evt_1 belongs to reg_ann and to reg_ben" in history.complaints()
+    history.register("ben", STATUS.CONFIRMED)
+    assert "seat 1 of evt_1 belongs to reg_ann and to reg_ben" in history.violations()
 
 
 def test_unfinished_promotions_without_a_continuation_are_reported():
-    history = Story(2)
-    history.comes("ann", STATUS.CONFIRMED, seats=2)
-    history.comes("ben", STATUS.WAITLISTED)
-    history.comes("cat", STATUS.WAITLISTED)
-    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    history.becomes("ben", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    history.becomes("cat", KIND.REGISTRATION_CHANGED, STATUS.WAITLISTED)
+    history = EventHistory(2)
+    history.register("ann", STATUS.CONFIRMED, seats=2)
+    history.register("ben", STATUS.WAITLISTED)
+    history.register("cat", STATUS.WAITLISTED)
+    history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.change("ben", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    history.change("cat", KIND.REGISTRATION_CHANGED, STATUS.WAITLISTED)
     message = "after the decision at 0/5 no continuation follows, and reg_cat"
     assert message in "\n".join(check_seats(history.facts, {}))
     assert message not in "\n".join(check_seats(history.facts, {"evt_1": 6}))
 
 
 def test_published_counts_must_match_the_state_at_their_offset():
-    history = Story(2)
-    history.comes("ada", STATUS.CONFIRMED)
-    history.comes("bob", STATUS.CONFIRMED)
-    history.comes("cyd", STATUS.WAITLISTED)
+    history = EventHistory(2)
+    history.register("ada", STATUS.CONFIRMED)
+    history.register("bob", STATUS.CONFIRMED)
+    history.register("cyd", STATUS.WAITLISTED)
     correct_counts = [Count("evt_1", 2 + taken, {"main": (2, taken)}, 0) for taken in range(3)]
     correct_counts.append(Count("evt_1", 9, {"main": (2, 2)}, 1))
     assert list(check_seats(history.facts, {}, correct_counts)) == []

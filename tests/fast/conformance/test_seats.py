@@ -3,4 +3,4 @@
 The system suite runs the cases that need Kafka, PostgreSQL or etcd.
 """
 
-from tests.support.conformance.suites.spots import *  # noqa: F403 - pytest collects the tests from here
+from tests.support.conformance.suites.seats import *  # noqa: F403 - pytest collects the tests from here

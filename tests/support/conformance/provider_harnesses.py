@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Double, Fault
-from tests.support.house import House
+from tests.support.platform import Platform
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -17,7 +17,7 @@ from veltrix.payments.online.test_mode_provider import BuiltInTestProvider
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, ProviderPaymentState
 
 
-class AtProvider:
+class ProviderHarness:
     """A provider's adapter, an account, and controls for the provider's side.
 
     `fails` says whether faults can be injected. `closable_methods` are methods whose payments can be closed.
@@ -27,14 +27,14 @@ class AtProvider:
     closable_methods: tuple[str, ...] = ()
 
     def __init__(self, adapter: PaymentProvider, secret: str = "") -> None:
-        self.it = adapter
+        self.adapter = adapter
         self.account = ProviderAccount(secret)
 
     async def pay(self, payment: str) -> None:
         """Pay on the provider's checkout page."""
         raise NotImplementedError
 
-    def disturb(self, fault: Fault) -> None:
+    def inject_fault(self, fault: Fault) -> None:
         """Make the next mutating request fail with `fault`."""
         raise NotImplementedError
 
@@ -44,10 +44,10 @@ class AtProvider:
 
     async def close(self) -> None:
         """Close both sides."""
-        await self.it.close_connections()
+        await self.adapter.close_connections()
 
 
-class AtDouble(AtProvider):
+class DoubleHarness(ProviderHarness):
     """An adapter with a double of its provider."""
 
     def __init__(self, adapter: PaymentProvider, secret: str, double: Double) -> None:
@@ -55,12 +55,12 @@ class AtDouble(AtProvider):
         self.double = double
 
     @classmethod
-    async def stripe(cls, _: Path) -> AtDouble:
+    async def stripe(cls, _: Path) -> DoubleHarness:
         double = stripe.StripeDouble()
         return cls(Stripe(double.url), stripe.KEY, double)
 
     @classmethod
-    async def mollie(cls, _: Path) -> AtDouble:
+    async def mollie(cls, _: Path) -> DoubleHarness:
         double = mollie.MollieDouble()
         harness = cls(Mollie(double.url), mollie.KEY, double)
         harness.closable_methods = ("banktransfer",)
@@ -69,7 +69,7 @@ class AtDouble(AtProvider):
     async def pay(self, payment: str) -> None:
         self.double.pay(payment)
 
-    def disturb(self, fault: Fault) -> None:
+    def inject_fault(self, fault: Fault) -> None:
         self.double.faults.append(fault)
 
     def fail_refund(self, refund: str) -> None:
@@ -81,38 +81,38 @@ class AtDouble(AtProvider):
         self.double.close()
 
 
-class AtPractice(AtProvider):
+class BuiltInProviderHarness(ProviderHarness):
     """The harness for the test mode provider, which never fails."""
 
-    it: BuiltInTestProvider
+    adapter: BuiltInTestProvider
     fails = False
 
     @classmethod
-    async def open(cls, _: Path) -> AtPractice:
-        return cls(House().service.base.stores.practice)
+    async def open(cls, _: Path) -> BuiltInProviderHarness:
+        return cls(Platform().service.base.stores.practice)
 
     async def pay(self, payment: str) -> None:
-        await self.it.end(payment, ProviderPaymentState.PAID)
+        await self.adapter.end(payment, ProviderPaymentState.PAID)
 
 
-class AtSimulated(AtProvider):
+class SimulatedHarness(ProviderHarness):
     """The simulator's provider."""
 
-    it: SimulatedProvider
+    adapter: SimulatedProvider
 
     @classmethod
-    async def open(cls, _: Path) -> AtSimulated:
+    async def open(cls, _: Path) -> SimulatedHarness:
         return cls(SimulatedProvider(), "key")
 
     async def pay(self, payment: str) -> None:
-        self.it.pay(self.it.pages[payment].opening.id)
+        self.adapter.pay(self.adapter.pages[payment].opening.id)
 
-    def disturb(self, fault: Fault) -> None:
+    def inject_fault(self, fault: Fault) -> None:
         """Reject the next request as busy, or execute it and lose its response."""
         if fault is Fault.BUSY:
-            self.it.busy += 1
+            self.adapter.busy += 1
         else:
-            self.it.lost += 1
+            self.adapter.lost += 1
 
     def fail_refund(self, refund: str) -> None:
-        self.it.fail_refund(refund)
+        self.adapter.fail_refund(refund)

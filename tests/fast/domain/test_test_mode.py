@@ -5,8 +5,8 @@ Registrations paid that way are deleted when test mode ends.
 
 import pytest
 
-from tests.support.domain.conference import by_contact, conference, of_decision
-from tests.support.domain.online_payments import TRY, opened, paid
+from tests.support.domain.conference import by_contact, conference, registration_after
+from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
 from tests.support.domain.partition import Partition, kinds, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
@@ -29,7 +29,7 @@ def event(partition):
     return partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
 
 
-def practised(partition, registration, amount_minor=30_000, payment=TRY):
+def pay_in_test_mode(partition, registration, amount_minor=30_000, payment=FIRST_PAYMENT):
     body = ask.RecordPayment(
         registration.id,
         registration.person,
@@ -42,29 +42,29 @@ def practised(partition, registration, amount_minor=30_000, payment=TRY):
     return partition.ask(body, registration.event, actor=Actor.SYSTEM)
 
 
-def ended(partition, registration):
+def end_test_mode(partition, registration):
     return partition.ask(ask.EndTestMode(registration.id), registration.event, actor=Actor.SYSTEM)
 
 
-def buyer(partition, event, *tickets):
-    return of_decision(partition.register(event, *tickets or ("std",), payment=PaymentMethod.ONLINE))
+def register_online(partition, event, *tickets):
+    return registration_after(partition.register(event, *tickets or ("std",), payment=PaymentMethod.ONLINE))
 
 
 def test_test_ticket_is_refused_at_check_in_even_after_its_deletion(partition: Partition, event: str):
-    registration = buyer(partition, event)
-    by_contact(partition, registration, ask.OpenPayment(registration.id, TRY, practice=True))
-    after = of_decision(practised(partition, registration))
+    registration = register_online(partition, event)
+    by_contact(partition, registration, ask.OpenPayment(registration.id, FIRST_PAYMENT, practice=True))
+    after = registration_after(pay_in_test_mode(partition, registration))
     assert (after.status, after.is_practice) == (RegistrationStatus.CONFIRMED, True)
     scan = ask.CheckIn(after.seats[0].number, 1, "scan")
     assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
-    ended(partition, registration)
+    end_test_mode(partition, registration)
     assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
 
 
 def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
     """Deleting the registration would leave a gap in the invoice numbers."""
-    registration = buyer(partition, event)
-    practised(partition, registration)
+    registration = register_online(partition, event)
+    pay_in_test_mode(partition, registration)
     judgement = by_contact(
         partition, registration, ask.IssueInvoice(registration.id, "A-", "en", registration.box)
     )
@@ -73,13 +73,13 @@ def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
 
 def test_invoiced_order_cannot_be_paid_in_test_mode(partition: Partition, event: str):
     """Deleting the order would leave a gap in the invoice numbers."""
-    confirmed = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
-    held = buyer(partition, event)
+    confirmed = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+    held = register_online(partition, event)
     for order in (confirmed, held):
         by_contact(partition, order, ask.IssueInvoice(order.id, "A-", "en", order.box))
-        begun = by_contact(partition, order, ask.OpenPayment(order.id, TRY, practice=True))
+        begun = by_contact(partition, order, ask.OpenPayment(order.id, FIRST_PAYMENT, practice=True))
         assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
-        assert practised(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
+        assert pay_in_test_mode(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
         assert not partition.registration(order.id).is_practice
 
 
@@ -87,45 +87,45 @@ def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
     partition: Partition, event: str
 ):
     capacity = partition.state.events[event].event.spec.pools[0].capacity
-    registration = buyer(partition, event)
-    practised(partition, registration)
+    registration = register_online(partition, event)
+    pay_in_test_mode(partition, registration)
     for _ in range(capacity - 1):
         partition.register(event, "std", payment=PaymentMethod.AT_DOOR)
-    waitlisted = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+    waitlisted = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     assert waitlisted.status is RegistrationStatus.WAITLISTED
-    judgement = ended(partition, registration)
+    judgement = end_test_mode(partition, registration)
     assert kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
     assert addressees(judgement.facts[0]) == []
     assert partition.registration(waitlisted.id).status is RegistrationStatus.CONFIRMED
     for body in (ask.Cancel(registration.id), ask.EndTestMode(registration.id)):
         assert partition.ask(body, event).decision.refusal is Refusal.UNKNOWN_REGISTRATION
-    assert practised(partition, registration).decision.refusal is Refusal.UNKNOWN_REGISTRATION
+    assert pay_in_test_mode(partition, registration).decision.refusal is Refusal.UNKNOWN_REGISTRATION
 
 
 def test_ending_test_mode_keeps_unpaid_real_tickets(partition: Partition, event: str):
     for registration in (
-        buyer(partition, event),
-        of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR)),
+        register_online(partition, event),
+        registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR)),
     ):
-        assert ended(partition, registration).facts == []
+        assert end_test_mode(partition, registration).facts == []
 
 
 def test_real_and_test_online_payments_cannot_be_mixed(partition: Partition, event: str):
-    real_order, test_order = buyer(partition, event), buyer(partition, event)
-    opened(partition, real_order)
-    paid(partition, real_order, 30_000)
+    real_order, test_order = register_online(partition, event), register_online(partition, event)
+    open_payment(partition, real_order)
+    record_provider_payment(partition, real_order, 30_000)
     by_contact(partition, real_order, ask.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust"))
-    begun = by_contact(partition, real_order, ask.OpenPayment(real_order.id, TRY, practice=True))
+    begun = by_contact(partition, real_order, ask.OpenPayment(real_order.id, FIRST_PAYMENT, practice=True))
     assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
-    assert practised(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
-    practised(partition, test_order)
+    assert pay_in_test_mode(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
+    pay_in_test_mode(partition, test_order)
     by_contact(partition, test_order, ask.ChooseAddOn(test_order.id, test_order.seats[0].number, "rust"))
-    assert opened(partition, test_order).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert open_payment(partition, test_order).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, event: str):
-    registration = buyer(partition, event, "std", "std")
-    practised(partition, registration, 60_000)
+    registration = register_online(partition, event, "std", "std")
+    pay_in_test_mode(partition, registration, 60_000)
     judgement = by_contact(
         partition,
         registration,
@@ -135,14 +135,14 @@ def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, eve
 
 
 def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition: Partition, event: str):
-    registration = buyer(partition, event, "std", "std")
-    by_contact(partition, registration, ask.OpenPayment(registration.id, TRY, practice=True))
+    registration = register_online(partition, event, "std", "std")
+    by_contact(partition, registration, ask.OpenPayment(registration.id, FIRST_PAYMENT, practice=True))
     by_contact(
         partition,
         registration,
         ask.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
     )
-    judgement = practised(partition, registration, 60_000)
+    judgement = pay_in_test_mode(partition, registration, 60_000)
     assert {fact.registration.id for fact in judgement.facts} > {registration.id}
     assert all(fact.registration.is_practice for fact in judgement.facts)
 
@@ -151,11 +151,11 @@ def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
     """Real money must stay recorded and refundable when test mode ends."""
     partition = under_rules()
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
-    registration = buyer(partition, event)
-    practised(partition, registration)
+    registration = register_online(partition, event)
+    pay_in_test_mode(partition, registration)
     transfer = ask.RecordPayment(registration.id, registration.person, 30_000, "bank 1", MoneySource.TRANSFER)
-    after = of_decision(partition.ask(transfer, event))
+    after = registration_after(partition.ask(transfer, event))
     assert (after.is_practice, after.payment.paid_minor) == (False, 30_000)
     assert [payment.source for payment in after.account.payments] == [MoneySource.TRANSFER]
-    assert ended(partition, registration).facts == []
+    assert end_test_mode(partition, registration).facts == []
     assert partition.registration(registration.id).status is RegistrationStatus.CONFIRMED

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.support.house import person
+from tests.support.platform import person
 
 HALL = "= Stalls\n[main]\nA-C: 1-8"
 THEATRE: dict[str, Any] = {"hall": HALL, "choose_spots": True}
@@ -14,6 +14,6 @@ def party(name: str, *wishes: str | None) -> dict[str, Any]:
     return person(name) | {"seats": seats}
 
 
-def moves(*spots: str, first: int = 1) -> dict[str, Any]:
+def moves(*seats: str, first: int = 1) -> dict[str, Any]:
     """Build a request that assigns these seats to consecutive tickets, starting at number `first`."""
-    return {"seats": [{"seat": seat, "spot": f"Stalls/{spot}"} for seat, spot in enumerate(spots, first)]}
+    return {"seats": [{"seat": seat, "spot": f"Stalls/{spot}"} for seat, spot in enumerate(seats, first)]}

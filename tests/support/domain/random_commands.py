@@ -147,10 +147,10 @@ def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
 def with_approval(random: Random, spec: EventSpec) -> EventSpec:
     """Randomly require approval for the event, for one ticket type, or both."""
     key = random.choice(["veg", None])
-    categories = tuple(
+    ticket_types = tuple(
         replace(ticket_type, needs_approval=ticket_type.key == key) for ticket_type in spec.categories
     )
-    return replace(spec, categories=categories, needs_approval=random.random() < 0.2)
+    return replace(spec, categories=ticket_types, needs_approval=random.random() < 0.2)
 
 
 def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
@@ -168,7 +168,7 @@ def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
 
 
 def _any_plain_spec(random: Random, slug: str) -> EventSpec:
-    categories = [
+    ticket_types = [
         category(
             key,
             *pools,
@@ -182,7 +182,7 @@ def _any_plain_spec(random: Random, slug: str) -> EventSpec:
         slug=slug,
         title=text(slug),
         pools=tuple(PoolSpec(key, random.randint(0, 9)) for key in POOLS),
-        categories=tuple(categories),
+        categories=tuple(ticket_types),
         seats_per_registration=random.randint(2, 4),
         waitlist=any_waitlist(random),
         holds=any_holds(random),
@@ -235,12 +235,20 @@ WEIGHTS = {
 }
 
 
-SINCE_4 = {"choose": 25, "pay": 14, "wait_days": 4, "expire": 14, "open": 6, "call_off": 0.05, "end": 0.1}
+WEIGHTS_SINCE_4 = {
+    "choose": 25,
+    "pay": 14,
+    "wait_days": 4,
+    "expire": 14,
+    "open": 6,
+    "call_off": 0.05,
+    "end": 0.1,
+}
 
 
 def any_intent(random: Random, rules: int = 1) -> Intent:
     """Return an intent of a random kind, chosen by weight."""
-    weights = WEIGHTS if rules < TICKETING else WEIGHTS | SINCE_4
+    weights = WEIGHTS if rules < TICKETING else WEIGHTS | WEIGHTS_SINCE_4
     if rules >= APPROVAL:
         weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
@@ -283,22 +291,24 @@ def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
 
 def _plain_intent(name: str, random: Random) -> Intent:
     event = random.choice([0, 0, 0, 1])
-    if name in TURNS:
-        return Intent("turn", {"event": event, "body": TURNS[name]})
+    if name in LIFECYCLE_COMMANDS:
+        return Intent("turn", {"event": event, "body": LIFECYCLE_COMMANDS[name]})
     if name.startswith("register"):
-        return Intent("register", {"event": event, **_registering(random, oddly=name == "register_oddly")})
-    if name in ORGANIZING:
-        return Intent(name, {"event": event, **ORGANIZING[name](random)})
+        return Intent(
+            "register", {"event": event, **_register_arguments(random, oddly=name == "register_oddly")}
+        )
+    if name in EVENT_ARGUMENTS:
+        return Intent(name, {"event": event, **EVENT_ARGUMENTS[name](random)})
     if name == "wait_long":
         return Intent("wait", {"seconds": ENDS_S})
     if name == "wait_days":
         return Intent("wait", {"seconds": 86_400 * random.randint(1, 3)})
     if name == "wait_until_soon":
         return Intent("wait", {"seconds": random.choice([SOON_S, 3_600])})
-    return Intent(name, TOUCHING[name](random))
+    return Intent(name, OTHER_ARGUMENTS[name](random))
 
 
-def _registering(random: Random, *, oddly: bool) -> dict[str, Any]:
+def _register_arguments(random: Random, *, oddly: bool) -> dict[str, Any]:
     known = [*CATEGORIES, "std", "std", "veg"]
     categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
     if oddly:
@@ -308,18 +318,18 @@ def _registering(random: Random, *, oddly: bool) -> dict[str, Any]:
         "categories": categories,
         "code": random.choice(["code-1", "code-2", "code-2", "code-9", None]),
         "form": random.randint(0, 4) if oddly else random.choice([2, 2, 2, 2, 1]),
-        "by": _anyone(random),
+        "by": _any_actor(random),
     }
 
 
-def _anyone(random: Random) -> Actor:
+def _any_actor(random: Random) -> Actor:
     return random.choice([Actor.REGISTRANT, Actor.REGISTRANT, Actor.ORGANIZER])
 
 
-def _of_somebody(random: Random) -> dict[str, Any]:
+def _target_arguments(random: Random) -> dict[str, Any]:
     return {
         "which": random.randrange(40),
-        "by": _anyone(random),
+        "by": _any_actor(random),
         "stale": int(random.random() < 0.1),
     }
 
@@ -331,14 +341,14 @@ def _any_seat(random: Random) -> int | None:
 BY_TICKET = ("cancel", "transfer", "answer", "choose", "move", "confirm", "release")
 """The intents that can also be sent with a single ticket's link."""
 
-TURNS: dict[str, Command] = {
+LIFECYCLE_COMMANDS: dict[str, Command] = {
     "open": ask.OpenEvent(),
     "close": ask.CloseEvent(),
     "end": ask.EndEvent(),
     "call_off": ask.CancelEvent(),
     "remind": ask.Remind(),
 }
-ORGANIZING: dict[str, Callable[[Random], dict[str, Any]]] = {
+EVENT_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
     "erase": lambda random: {"who": random.randrange(PEOPLE)},
     "proceed": lambda _: {},
     "resize": lambda random: {
@@ -360,10 +370,10 @@ ORGANIZING: dict[str, Callable[[Random], dict[str, Any]]] = {
         )
     },
 }
-TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
-    "confirm": lambda random: {**_of_somebody(random), "ref": random.choice([None, "pay_1"])},
-    "extend": lambda random: {**_of_somebody(random), "ttl_s": random.randint(0, 90)},
-    "release": _of_somebody,
+OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
+    "confirm": lambda random: {**_target_arguments(random), "ref": random.choice([None, "pay_1"])},
+    "extend": lambda random: {**_target_arguments(random), "ttl_s": random.randint(0, 90)},
+    "release": _target_arguments,
     "judge": lambda random: {"which": random.randrange(40), "approves": random.random() < 0.8},
     "expire": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.1)},
     "set_back": lambda random: {
@@ -375,14 +385,14 @@ TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
         "older": int(random.random() < 0.1),
         "ahead_s": random.choice([0, 20, 60, 600]),
     },
-    "cancel": lambda random: {**_of_somebody(random), "seat": _any_seat(random)},
+    "cancel": lambda random: {**_target_arguments(random), "seat": _any_seat(random)},
     "move": lambda random: {
-        **_of_somebody(random),
+        **_target_arguments(random),
         "seat": random.choice([0, 0, 1, 2]),
         "category": random.choice([*CATEGORIES, *CATEGORIES, "none"]),
     },
     "choose": lambda random: {
-        **_of_somebody(random),
+        **_target_arguments(random),
         "seat": random.choice([0, 0, 0, 0, 0, 1]),
         "category": random.choice([*ADDONS, *ADDONS, *ADDONS, "std", "none"]),
     },
@@ -392,11 +402,11 @@ TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
         "share": random.choice([1.0, 1.0, 1.0, 0.5, 1.5, -1.0]),
     },
     "transfer": lambda random: {
-        **_of_somebody(random),
+        **_target_arguments(random),
         "who": random.randrange(PEOPLE),
         "seat": _any_seat(random),
     },
-    "answer": lambda random: {**_of_somebody(random), "form": random.choice([2, 2, 1, 3])},
+    "answer": lambda random: {**_target_arguments(random), "form": random.choice([2, 2, 1, 3])},
     "take_out": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.2)},
     "attribute": lambda random: {
         "which": random.randrange(40),
@@ -416,7 +426,7 @@ TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
 }
 
 
-class Asker:
+class CommandGenerator:
     """A resolver that turns intents into command envelopes, using a partition's current state.
 
     In its methods, `which` selects a registration, `who` a person and `by` the actor. `stale` and `older` are
@@ -436,7 +446,7 @@ class Asker:
         if envelope is None or ticket is None or envelope.actor is not Actor.REGISTRANT:
             return envelope
         registration = self.partition.registration(getattr(envelope.body, "registration", ""))
-        tickets = [seat for seat in registration.seats if seat.addon is UNSET]
+        tickets = [ticket for ticket in registration.seats if ticket.addon is UNSET]
         seat = tickets[ticket % len(tickets)]
         return replace(envelope, seat=seat.number, holder=seat.holder)
 
@@ -488,7 +498,7 @@ class Asker:
         """Record a payment of `share` times the price, or a refund if `share` is negative."""
 
         def paid(registration: Registration) -> Command:
-            price = sum(seat.price_minor for seat in registration.active_seats())
+            price = sum(ticket.price_minor for ticket in registration.active_seats())
             return ask.RecordPayment(
                 registration.id, registration.person, round(price * share) or 100, "bank"
             )
@@ -672,7 +682,7 @@ class Asker:
         return [
             registration
             for event in self.events
-            for registration in self.partition.of(event).registrations.values()
+            for registration in self.partition.state_of(event).registrations.values()
             if registration
         ]
 

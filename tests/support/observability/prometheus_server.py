@@ -30,7 +30,7 @@ STEP_S = 5
 
 
 @dataclass(frozen=True)
-class Asked:
+class PanelQuery:
     """A query of a panel, as Grafana would send it."""
 
     board: str
@@ -44,7 +44,7 @@ class Asked:
         return f"{self.board}: {self.panel}: {self.expr}"
 
 
-def queries(rate_interval_s: int) -> Iterator[Asked]:
+def queries(rate_interval_s: int) -> Iterator[PanelQuery]:
     """Yield every query of every panel that is shipped, its variables filled in as for "All"."""
     reasons = {
         (board.uid, panel.heading): panel.empty for board in BOARDS for panel in board.panels() if panel.empty
@@ -53,7 +53,7 @@ def queries(rate_interval_s: int) -> Iterator[Asked]:
         for panel in json.loads(path.read_text(encoding="utf-8"))["panels"]:
             for target in panel.get("targets", []):
                 expr = target["expr"].replace("$__rate_interval", f"{rate_interval_s}s")
-                yield Asked(
+                yield PanelQuery(
                     path.stem,
                     panel["title"],
                     re.sub(r"\$(instance|partition)", ".*", expr),
@@ -79,7 +79,7 @@ class Prometheus:
         except urllib.error.HTTPError as error:
             raise AssertionError(f"{parameters}: {error.read().decode()}") from None
 
-    def ask(self, expr: str) -> list[dict[str, Any]]:
+    def query(self, expr: str) -> list[dict[str, Any]]:
         """Run an instant query."""
         data = self.get("query", query=expr)
         assert data["resultType"] in ("vector", "scalar"), data
@@ -92,31 +92,31 @@ class Prometheus:
         assert data["resultType"] == "matrix"
         return list(data["result"])
 
-    def unanswered(self, query: Asked) -> str:
+    def query_problem(self, query: PanelQuery) -> str:
         """Describe the series or labels missing from a query's result, or return ""."""
-        series = self.over_time(query.expr) if query.over_time else self.ask(query.expr)
+        series = self.over_time(query.expr) if query.over_time else self.query(query.expr)
         if not series:
             return "" if query.may_be_empty else f"{query}: no series"
         lacking = {label for entry in series for label in query.labels - entry["metric"].keys()}
         return f"{query}: no label {sorted(lacking)}" if lacking else ""
 
-    def all_unanswered(self, rate_interval_s: int) -> list[str]:
+    def query_problems(self, rate_interval_s: int) -> list[str]:
         """Return the problems of all dashboard queries."""
-        return [problem for query in queries(rate_interval_s) if (problem := self.unanswered(query))]
+        return [problem for query in queries(rate_interval_s) if (problem := self.query_problem(query))]
 
-    def unknown(self, groups: frozenset[str]) -> list[str]:
+    def missing_metrics(self, groups: frozenset[str]) -> list[str]:
         """Return the metrics of these groups that an alert uses but no process exposes."""
         shown = {metric.exposed: metric for metric in CATALOGUE if metric.group in groups}
         return sorted(
             name
             for name in {name for alert in alerts() for name in metrics_of(alert.expr)}
             if (metric := shown.get(re.sub(r"_(bucket|count|sum)$", "", name)))
-            and not self.ask(
+            and not self.query(
                 f"count({metric.name}_count)" if metric.type is Type.HISTOGRAM else f"count({name})"
             )
         )
 
-    def ill_rules(self) -> dict[str, str]:
+    def failing_rules(self) -> dict[str, str]:
         """Assert that all rules are loaded, and return the error of each unhealthy rule."""
         loaded = self.rules()
         assert loaded.keys() == shipped_rules().keys()

@@ -7,10 +7,10 @@ import json
 from itertools import pairwise
 from typing import Any
 
-from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import ServerProcess, key_of, person, until
 
 
-async def path(platform: Platform, text: str) -> dict[str, Any]:
+async def read_trace(platform: ServerProcess, text: str) -> dict[str, Any]:
     """Return the trace as JSON, retrying until publication is recorded, which happens once a second."""
     async with asyncio.timeout(20):
         while True:
@@ -24,7 +24,7 @@ async def path(platform: Platform, text: str) -> dict[str, Any]:
 
 
 async def test_trace_lists_timed_steps_by_id_link_or_url_without_personal_data(
-    shared_platform: Platform,
+    shared_platform: ServerProcess,
 ) -> None:
     event = await shared_platform.open_event(await shared_platform.key())
     async with shared_platform.public() as http:
@@ -34,9 +34,9 @@ async def test_trace_lists_timed_steps_by_id_link_or_url_without_personal_data(
         link, registration = response.json()["link"], response.json()["registration"]["id"]
         await http.post(f"/v1/registrations/{link}/cancel", headers={"idempotency-key": key_of(2)})
         await until(lambda: len(shared_platform.mails("person102@")) == 2, "both mails")
-    trace = await path(shared_platform, registration)
-    assert trace == await path(shared_platform, link)
-    assert trace == await path(shared_platform, f"{shared_platform.url}/r/{link}")
+    trace = await read_trace(shared_platform, registration)
+    assert trace == await read_trace(shared_platform, link)
+    assert trace == await read_trace(shared_platform, f"{shared_platform.url}/r/{link}")
     assert (trace["status"], trace["event"]) == ("cancelled", event)
     register, cancel = trace["commands"]
     assert (register["kind"], cancel["kind"]) == ("register", "cancel")
@@ -60,7 +60,9 @@ async def test_trace_lists_timed_steps_by_id_link_or_url_without_personal_data(
     assert "example.org" not in out + json.dumps(trace) and "Person" not in out
 
 
-async def test_trace_finds_a_refusal_by_token_and_explains_invalid_input(shared_platform: Platform) -> None:
+async def test_trace_finds_a_refusal_by_token_and_explains_invalid_input(
+    shared_platform: ServerProcess,
+) -> None:
     event = await shared_platform.open_event(
         await shared_platform.key(), pools=[{"key": "main", "capacity": 0}], waitlist=None
     )
@@ -71,7 +73,7 @@ async def test_trace_finds_a_refusal_by_token_and_explains_invalid_input(shared_
         assert token, response.text
         decision = await http.get(f"/v1/decisions/{token}", headers={"prefer": "wait=20"})
         assert decision.status_code == 409, decision.text
-    trace = await path(shared_platform, token)
+    trace = await read_trace(shared_platform, token)
     assert (trace["registration"], trace["status"]) == ("", "no registration")
     [command] = trace["commands"]
     assert [step["step"] for step in command["steps"]] == ["asked", "appended", "decided", "published"]

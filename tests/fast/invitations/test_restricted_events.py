@@ -4,30 +4,30 @@ applications, and hiding details from the public.
 
 import pytest
 
-from tests.support.console.browsing import a_console
-from tests.support.house import a_house, person
-from tests.support.invitations import FREE, PAID, a_host
+from tests.support.console.browsing import running_console
+from tests.support.invitations import FREE, PAID, running_host
 from tests.support.outages import in_simulated_time
+from tests.support.platform import person, running_platform
 
 
-def problem(response):
+def problem_type(response):
     return response.json()["type"].rpartition("/")[2].rpartition(":")[2]
 
 
-async def add_ticket(house, link):
-    return await house.public.post(f"/v1/registrations/{link}/seats", json={"category": "std"})
+async def add_ticket(platform, link):
+    return await platform.public.post(f"/v1/registrations/{link}/seats", json={"category": "std"})
 
 
-async def applied(house, event, name="Ada", **order_fields):
+async def submit_application(platform, event, name="Ada", **order_fields):
     """Apply for the event, and return the application's API path."""
-    response = await house.register(event, person(name, **order_fields))
+    response = await platform.register(event, person(name, **order_fields))
     return f"/v1/registrations/{response.json()['registration']['id']}"
 
 
 @in_simulated_time
 async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
-    async with a_host(invited_only=True) as host:
-        invitation, public = await host.invite(companions=1), host.house.public
+    async with running_host(invited_only=True) as host:
+        invitation, public = await host.invite(companions=1), host.platform.public
         link = (await host.accept(invitation)).json()["link"]
         assert "You can add a companion" in (await public.get(f"/i/{invitation}")).text
         assert "Dinner" in (await public.get(f"/r/{link}/companion")).text
@@ -40,33 +40,33 @@ async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
         assert "Add a companion" not in page.text
         friend = {"seat": 2, "contact": person("Ben")["contact"]}
         assert (await public.post(f"/v1/registrations/{link}/transfer", json=friend)).is_success
-        assert problem(await add_ticket(host.house, link)) == "party_too_large"
+        assert problem_type(await add_ticket(host.platform, link)) == "party_too_large"
 
 
 @in_simulated_time
 async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
-    async with a_host(**PAID) as host:
-        house = host.house
+    async with running_host(**PAID) as host:
+        platform = host.platform
         link = (await host.accept(await host.invite(companions=3))).json()["link"]
-        stranger = (await house.register(host.event, person("Eve"))).json()["link"]
-        assert problem(await add_ticket(house, stranger)) == "organizers_only"
-        assert (await add_ticket(house, link)).json()["registration"]["payment"]["due_minor"] == 13_000
-        assert problem(await add_ticket(house, link)) == "full"
-        await house.organizer.post(f"{host.base}/close")
-        assert problem(await add_ticket(house, link)) == "not_open"
+        stranger = (await platform.register(host.event, person("Eve"))).json()["link"]
+        assert problem_type(await add_ticket(platform, stranger)) == "organizers_only"
+        assert (await add_ticket(platform, link)).json()["registration"]["payment"]["due_minor"] == 13_000
+        assert problem_type(await add_ticket(platform, link)) == "full"
+        await platform.organizer.post(f"{host.base}/close")
+        assert problem_type(await add_ticket(platform, link)) == "not_open"
 
 
 @pytest.mark.parametrize(("taken", "status"), [(1, "confirmed"), (3, "waitlisted")])
 async def test_a_declined_application_can_be_approved(taken, status):
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(needs_approval=True, categories=[FREE]), await browser()
-        path = await applied(house, event)
-        await house.organizer.post(f"{path}/decline", json={"note": "Sorry."})
-        await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=taken))
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(needs_approval=True, categories=[FREE]), await browser()
+        path = await submit_application(platform, event)
+        await platform.organizer.post(f"{path}/decline", json={"note": "Sorry."})
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=taken))
         page = await member.open(f"/console/events/{event}/people/{path.rpartition('/')[2]}")
         assert "You can still approve" in page
         await member.send({"action": "approve"})
-        view = (await house.organizer.get(path)).json()
+        view = (await platform.organizer.get(path)).json()
         assert (view["registration"]["status"], "decline_note" in view) == (status, False)
 
 
@@ -79,32 +79,32 @@ async def test_a_declined_application_can_be_approved(taken, status):
     ],
 )
 async def test_reapplying_and_late_approval_respect_registration_limits(settings, order_fields, refusal):
-    async with a_house() as house:
-        event = await house.open_event(needs_approval=True, **settings)
-        first = await applied(house, event, **order_fields)
-        assert problem(await house.register(event, person("Ada", **order_fields))) == refusal
-        await house.organizer.post(f"{first}/decline")
-        await applied(house, event, **order_fields)
-        assert problem(await house.organizer.post(f"{first}/approve")) == refusal
+    async with running_platform() as platform:
+        event = await platform.open_event(needs_approval=True, **settings)
+        first = await submit_application(platform, event, **order_fields)
+        assert problem_type(await platform.register(event, person("Ada", **order_fields))) == refusal
+        await platform.organizer.post(f"{first}/decline")
+        await submit_application(platform, event, **order_fields)
+        assert problem_type(await platform.organizer.post(f"{first}/approve")) == refusal
 
 
 async def test_erasure_cancels_open_applications_and_blocks_approval():
-    async with a_house() as house:
-        event = await house.open_event(needs_approval=True)
-        paths = [await applied(house, event, name) for name in ("Ada", "Ada", "Bob")]
-        await house.organizer.post(f"{paths[0]}/decline")
-        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        statuses = [(await house.organizer.get(path)).json()["registration"]["status"] for path in paths]
+    async with running_platform() as platform:
+        event = await platform.open_event(needs_approval=True)
+        paths = [await submit_application(platform, event, name) for name in ("Ada", "Ada", "Bob")]
+        await platform.organizer.post(f"{paths[0]}/decline")
+        await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        statuses = [(await platform.organizer.get(path)).json()["registration"]["status"] for path in paths]
         assert statuses == ["declined", "cancelled", "applied"]
-        assert problem(await house.organizer.post(f"{paths[0]}/approve")) == "person_erased"
+        assert problem_type(await platform.organizer.post(f"{paths[0]}/approve")) == "person_erased"
 
 
 async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists():
-    async with a_console() as (house, _, browser):
-        event, member = await house.open_event(needs_approval=True), await browser()
-        await applied(house, event)
+    async with running_console() as (platform, _, browser):
+        event, member = await platform.open_event(needs_approval=True), await browser()
+        await submit_application(platform, event)
         assert "Nobody found" not in await member.open(f"/console/events/{event}/people")
-        await house.organizer.patch(f"/v1/events/{event}", json={"invited_only": True})
+        await platform.organizer.patch(f"/v1/events/{event}", json={"invited_only": True})
         assert f"/console/events/{event}/invite" in await member.open(f"/console/events/{event}")
 
 
@@ -112,10 +112,10 @@ async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists
 @in_simulated_time
 async def test_only_invited_people_read_hidden_details(hides):
     details = {"venue": "Secret Lane", "description": "Secret words"}
-    async with a_host(invited_only=True, hides_details=hides, **details) as host:
-        link, event, public = await host.invite(), host.event, host.house.public
+    async with running_host(invited_only=True, hides_details=hides, **details) as host:
+        link, event, public = await host.invite(), host.event, host.platform.public
         order = (await host.accept(link)).json()["link"]
-        await host.house.organizer.patch(host.base, json={"venue": "Secret Road"})
+        await host.platform.organizer.patch(host.base, json={"venue": "Secret Road"})
         for path in (
             f"/e/{event}",
             f"/e/{event}?step=details",
@@ -132,21 +132,21 @@ async def test_only_invited_people_read_hidden_details(hides):
 async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
     pools = [{"key": "main", "capacity": 3}, {"key": "press", "capacity": 2}]
     tickets = [FREE | {"pools": ["main"]}, {"key": "vip", "hidden": True, "pools": ["main", "press"]}]
-    async with a_house() as house:
-        event = await house.open_event(pools=pools, categories=tickets)
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=pools, categories=tickets)
         for path in (f"/v1/events/{event}", f"/v1/events/{event}/seats"):
-            assert [pool["key"] for pool in (await house.public.get(path)).json()["pools"]] == ["main"]
-            assert len((await house.organizer.get(path)).json()["pools"]) == 2
+            assert [pool["key"] for pool in (await platform.public.get(path)).json()["pools"]] == ["main"]
+            assert len((await platform.organizer.get(path)).json()["pools"]) == 2
 
 
 async def test_an_added_companion_is_asked_the_tickets_questions():
     meal = {"key": "meal", "label": "Meal", "scope": "seat", "required": True}
-    async with a_host(invited_only=True) as host:
-        public = host.house.public
+    async with running_host(invited_only=True) as host:
+        public = host.platform.public
         link = (await host.accept(await host.invite(companions=1))).json()["link"]
         change = {"form": {"version": 2, "questions": [meal]}}
         (
-            await host.house.organizer.patch(
+            await host.platform.organizer.patch(
                 f"/v1/events/{host.event}", json=change, headers={"if-match": "*"}
             )
         ).raise_for_status()

@@ -8,21 +8,21 @@ from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.occupancy import Occupancy
 
 
-def exhaustive(hall, taken, size, best_row, middle):
+def exhaustive_search(hall, taken, size, best_row, middle):
     """Return the lowest-cost run of adjacent free seats by brute force, or None."""
     groups = []
     for index, row in enumerate(hall.rows):
         free = {
             position
-            for position, spot in enumerate(row.cells)
-            if spot and spot.is_for_sale and spot.key not in taken
+            for position, seat in enumerate(row.cells)
+            if seat and seat.is_for_sale and seat.key not in taken
         }
         for start in free:
             end = start + size
             if free.issuperset(range(start, end)):
                 lone = (start - 1 in free and start - 2 not in free) + (end in free and end + 1 not in free)
                 cost = 4 * abs(index - best_row) + abs(start + end - len(row.cells) - middle) + 12 * lone
-                groups.append((cost, index, start, [spot.key for spot in row.cells[start:end]]))
+                groups.append((cost, index, start, [seat.key for seat in row.cells[start:end]]))
     return min(groups)[-1] if groups else None
 
 
@@ -48,7 +48,7 @@ def test_the_choice_equals_an_exhaustive_search(seed):
         chosen = occupancy.choose(["seats"] * size, wishes)
         assert occupancy.free_in("seats") == free, "choosing takes nothing"
         assert len(set(filter(occupancy.is_free, chosen))) == size
-        assert exhaustive(hall, occupancy.taken, size, *target) in (chosen, None)
+        assert exhaustive_search(hall, occupancy.taken, size, *target) in (chosen, None)
         occupancy.take(chosen)
         if random.random() < 0.4:
             occupancy.release([random.choice(sorted(occupancy.taken))])

@@ -53,11 +53,11 @@ class Sale:
         )
 
     def random_step(self, random):
-        orders, drawn = list(self.partition.of(self.event).registrations.values()), random.random()
+        orders, drawn = list(self.partition.state_of(self.event).registrations.values()), random.random()
         keys = [random.choice(CATEGORIES).key for _ in range(random.randint(1, 4))]
-        spots = tuple(random.choices(list(parse_hall(HALL).spots), k=4))
+        seats = tuple(random.choices(list(parse_hall(HALL).spots), k=4))
         if drawn < 0.2 or not orders:
-            return self.partition.register(self.event, *keys, spots=random.choice([spots[: len(keys)], ()]))
+            return self.partition.register(self.event, *keys, spots=random.choice([seats[: len(keys)], ()]))
         if drawn < 0.23:
             return self.change_hall(HALL + random.choice(["", "x", " 8"]))
         order = random.choice(orders)
@@ -69,7 +69,7 @@ class Sale:
             ask.Move(order.id, seat, keys[0]),
             ask.AddTicket(order.id, keys[0]),
             ask.Approve(order.id),
-            ask.ChangeSeats(order.id, (seat,), spots[:1]),
+            ask.ChangeSeats(order.id, (seat,), seats[:1]),
             ask.Transfer(order.id, f"friend-{drawn}", sealed("cmd_t"), random.choice([seat, None])),
             ask.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
@@ -87,7 +87,7 @@ def test_random_sales_keep_the_seat_invariants():
             for fact in judgement.facts:
                 assert list(laws.follow(fact, command)) == [], seed
                 seen |= {fact.kind.partition(".")[2], fact.reason}
-            state = sale.partition.of(sale.event)
+            state = sale.partition.state_of(sale.event)
             assert all(state.occupancy.free_in(pool) == state.pools[pool].free for pool in ("front", "back"))
     assert seen >= {"promoted", "approved", "late_payment", "received", "ticket_added", "spots_changed"}
 

@@ -34,6 +34,6 @@ def test_small_parties_leave_whole_tables_for_groups():
 def test_a_party_sits_together_whenever_a_table_has_room(taken: set[str], size: int):
     """The free seats of a table need not be side by side."""
     chosen = Occupancy(GALA, taken).choose(["seats"] * size)
-    has_room = any(sum(spot.key not in taken for spot in table.cells) >= size for table in GALA.rows)
+    has_room = any(sum(seat.key not in taken for seat in table.cells) >= size for table in GALA.rows)
     assert len(set(chosen) - taken) == size
     assert (len(GALA.groups(chosen)) == 1) == has_room

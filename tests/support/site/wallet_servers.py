@@ -20,13 +20,13 @@ from joserfc.jwk import RSAKey
 from tests.support.serving import served_app
 
 
-class Apple(asyncio.Protocol):
+class FakeApplePush(asyncio.Protocol):
     """One HTTP/2 connection to the push service. Device tokens in `gone` get status 410."""
 
     def __init__(self, pushes: list[tuple[str, str, bytes]], gone: set[str]) -> None:
-        self._told, self._gone = pushes, gone
+        self._pushes, self._gone = pushes, gone
         self._connection = H2Connection(H2Configuration(client_side=False))
-        self._asked: dict[int, list[Any]] = {}
+        self._requests: dict[int, list[Any]] = {}
 
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
@@ -37,16 +37,16 @@ class Apple(asyncio.Protocol):
         for event in self._connection.receive_data(data):
             if isinstance(event, RequestReceived):
                 headers = {name.decode(): value.decode() for name, value in event.headers}
-                self._asked[event.stream_id] = [headers, b""]
+                self._requests[event.stream_id] = [headers, b""]
             elif isinstance(event, DataReceived):
-                self._asked[event.stream_id][1] += event.data
+                self._requests[event.stream_id][1] += event.data
             elif isinstance(event, StreamEnded):
-                self._answer(event.stream_id, *self._asked.pop(event.stream_id))
+                self._respond(event.stream_id, *self._requests.pop(event.stream_id))
         self._transport.write(self._connection.data_to_send())
 
-    def _answer(self, stream: int, headers: dict[str, str], body: bytes) -> None:
+    def _respond(self, stream: int, headers: dict[str, str], body: bytes) -> None:
         phone = headers[":path"].removeprefix("/3/device/")
-        self._told.append((phone, headers["apns-topic"], body))
+        self._pushes.append((phone, headers["apns-topic"], body))
         status, reason = ("410", b'{"reason": "Unregistered"}') if phone in self._gone else ("200", b"")
         self._connection.send_headers(stream, [(":status", status)], end_stream=not reason)
         if reason:
@@ -54,7 +54,9 @@ class Apple(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def apple(certificates: Path, key: Path, authority: Path, gone: set[str]) -> AsyncIterator[Any]:
+async def apple_push_server(
+    certificates: Path, key: Path, authority: Path, gone: set[str]
+) -> AsyncIterator[Any]:
     """Run the push service with mandatory client certificates. Yield its URL and the received pushes."""
     pushes: list[tuple[str, str, bytes]] = []
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority))
@@ -62,20 +64,20 @@ async def apple(certificates: Path, key: Path, authority: Path, gone: set[str]) 
     tls.load_cert_chain(certificates, key)
     tls.set_alpn_protocols(["h2"])
     loop = asyncio.get_running_loop()
-    server = await loop.create_server(lambda: Apple(pushes, gone), "127.0.0.1", 0, ssl=tls)
+    server = await loop.create_server(lambda: FakeApplePush(pushes, gone), "127.0.0.1", 0, ssl=tls)
     try:
         yield f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}", pushes
     finally:
         server.close()
 
 
-class Google:
+class FakeGoogleWallet:
     """An ASGI fake of Google's token endpoint and Wallet API for one service account."""
 
     def __init__(self, key: bytes) -> None:
         self._key = RSAKey.import_key(key)
-        self.kept: dict[str, dict[str, Any]] = {}
-        self.away = False
+        self.objects: dict[str, dict[str, Any]] = {}
+        self.is_down = False
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         body = b""
@@ -84,12 +86,12 @@ class Google:
             body += message.get("body", b"")
             if not message.get("more_body"):
                 break
-        status, response = self._answered(scope["method"], scope["path"], dict(scope["headers"]), body)
+        status, response = self._handle(scope["method"], scope["path"], dict(scope["headers"]), body)
         await send({"type": "http.response.start", "status": status, "headers": []})
         await send({"type": "http.response.body", "body": json.dumps(response).encode()})
 
-    def _answered(self, method: str, path: str, headers: Any, body: bytes) -> tuple[int, dict[str, Any]]:
-        if self.away:
+    def _handle(self, method: str, path: str, headers: Any, body: bytes) -> tuple[int, dict[str, Any]]:
+        if self.is_down:
             return 503, {}
         if path == "/token":
             claims = jwt.decode(parse_qs(body.decode())["assertion"][0], self._key).claims
@@ -99,17 +101,17 @@ class Google:
             return 401, {}
         wallet_object = json.loads(body)
         if method == "POST":
-            if wallet_object["id"] in self.kept:
+            if wallet_object["id"] in self.objects:
                 return 409, {}
-        elif path.rpartition("/")[2] not in self.kept:
+        elif path.rpartition("/")[2] not in self.objects:
             return 404, {}
-        self.kept[wallet_object["id"]] = wallet_object
+        self.objects[wallet_object["id"]] = wallet_object
         return 200, wallet_object
 
 
 @asynccontextmanager
-async def google(key: bytes) -> AsyncIterator[tuple[str, Google]]:
+async def google_wallet_server(key: bytes) -> AsyncIterator[tuple[str, FakeGoogleWallet]]:
     """Serve the fake API, and yield its URL and the fake."""
-    fake = Google(key)
+    fake = FakeGoogleWallet(key)
     async with served_app(fake) as url:
         yield url, fake

@@ -1,3 +1,0 @@
-"""Runs the imported conformance tests against the adapters that need a real server."""
-
-from tests.support.conformance.suites.spots import *  # noqa: F403 - pytest collects the tests from here
