@@ -23,8 +23,8 @@ def test_every_error_is_a_sentence_without_names_of_the_api(language):
     """An error begins with a capital or a quoted value, and ends with one full stop."""
     wrong = {}
     for code in texts(language, "faults").keys() - NOT_IN_FORMS:
-        text = visible_texts(code, language)
-        is_english = text == visible_texts(code)  # organizers' errors exist only in the console's languages
+        text = form_error(code, language)
+        is_english = text == form_error(code)  # organizers' errors exist only in the console's languages
         stop = texts("en" if is_english else language, "form_errors")["full_stop"]
         if text[0].islower() or not re.search(f"[^{stop}][{stop}]$", text) or API_NAME.search(text):
             wrong[code] = text

@@ -29,6 +29,9 @@ test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 [payments]
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
+EXPECTED_UPDATE_CHANGES = [
+    Corrected("the seat has its own line, without a separator", r".*/tickets\.pdf", before="·", today=None),
+]
 EXPECTED_RESTORE_CHANGES = [
     Corrected("organizers check what a restore may have lost", r".*/restore-tasks"),
     Corrected("open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True),
@@ -95,7 +98,7 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     assert (
         sum(response.get("pages", []) != [] for response in before.values() if isinstance(response, dict)) > 0
     )
-    assert unexplained(before, after) == ""
+    assert unexplained(before, after, EXPECTED_UPDATE_CHANGES) == ""
     assert [
         str(change)
         for change in differences(before, back)
