@@ -1,1 +1,1 @@
-"""Programs that measure Veltrix on this machine and print a table; they judge nothing."""
+"""Benchmarks that measure Veltrix on this machine and print a table. Performance goals are not enforced."""

@@ -83,7 +83,7 @@ Row = tuple[str, str, str]
 
 
 class Measured(Protocol):
-    """The result of a part."""
+    """The result of one part of the benchmarks."""
 
     def rows(self) -> list[Row]:
         """Return the table rows: what, value, remark."""
@@ -94,7 +94,6 @@ Sized = Coroutine[Any, Any, Measured]
 
 
 def arguments() -> argparse.Namespace:
-    """Return the selected parts and sizes."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
     parser.add_argument(
@@ -138,16 +137,16 @@ def arguments() -> argparse.Namespace:
         "--data", type=Path, help="directory for the data (default: the system's temporary one)"
     )
     parser.add_argument("--fsync-ms", type=float, default=0, help="delay each fsync, like a network disk")
-    chosen = parser.parse_args()
-    if chosen.fsync_ms < 0 or (chosen.fsync_ms and not shutil.which("cc")):
+    args = parser.parse_args()
+    if args.fsync_ms < 0 or (args.fsync_ms and not shutil.which("cc")):
         parser.error("--fsync-ms takes a positive number, and needs the C compiler cc")
-    if unknown := set(chosen.parts) - set(PARTS):
+    if unknown := set(args.parts) - set(PARTS):
         parser.error(f"there is no part {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
-    if not all("=" in setting for setting in chosen.set):
+    if not all("=" in setting for setting in args.set):
         parser.error("--set takes VARIABLE=VALUE, such as VELTRIX_HTTP_PROCESSES=2")
-    if chosen.quick:
-        vars(chosen).update(QUICK)
-    return chosen
+    if args.quick:
+        vars(args).update(QUICK)
+    return args
 
 
 def _add_filled_sizes(parser: argparse.ArgumentParser) -> None:
@@ -176,85 +175,85 @@ def _add_browser_sizes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--typing", type=float, default=0, help="seconds that they need for the form")
 
 
-def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[tuple[str, Sized]]:
-    """Yield the selected parts, each with a way to run it. Parts that share servers come together."""
-    parts = chosen.parts or PARTS
-    settings = dict(setting.split("=", 1) for setting in chosen.set)
+def measure(args: argparse.Namespace, log: Callable[[str], None]) -> Iterator[tuple[str, Sized]]:
+    """Yield the name and coroutine of each selected part. Parts that share servers are consecutive."""
+    parts = args.parts or PARTS
+    settings = dict(setting.split("=", 1) for setting in args.set)
     if "journey" in parts:
-        with servers.veltrix(chosen.data, settings=settings) as fresh:
+        with servers.veltrix(args.data, settings=settings) as fresh_server:
             yield (
                 "journey",
-                journey.measure(fresh, chosen.visitors, chosen.listed, chosen.crowd, chosen.rounds, say),
+                journey.measure(fresh_server, args.visitors, args.listed, args.crowd, args.rounds, log),
             )
     if "onsale" in parts:
-        yield "onsale", onsale.measure(chosen.data, settings, chosen.fans, chosen.within, chosen.typing)
+        yield "onsale", onsale.measure(args.data, settings, args.fans, args.within, args.typing)
     if "paid" in parts:
-        sale = paid.Sale(chosen.buyers, chosen.provider, chosen.latency, chosen.data, settings)
-        yield "paid", paid.compare(sale, chosen.against, chosen.rounds, say)
+        sale = paid.Sale(args.buyers, args.provider, args.latency, args.data, settings)
+        yield "paid", paid.compare(sale, args.against, args.rounds, log)
     if "seats" in parts:
-        with servers.veltrix(chosen.data, settings=settings) as fresh:
-            yield "seats", seats.measure(fresh, chosen.crowd, chosen.rounds, say)
+        with servers.veltrix(args.data, settings=settings) as fresh_server:
+            yield "seats", seats.measure(fresh_server, args.crowd, args.rounds, log)
     if "draw" in parts:
-        yield "draw", draw.measure(chosen.data, chosen.draw_data, chosen.entries, say)
+        yield "draw", draw.measure(args.data, args.draw_data, args.entries, log)
     if "observed" in parts:
-        yield "observed", observed.compare(chosen.data, chosen.connections, chosen.people, chosen.rounds, say)
-    by_turns = chosen.connections, chosen.people, chosen.rounds, say
+        yield "observed", observed.compare(args.data, args.connections, args.people, args.rounds, log)
+    comparison_args = args.connections, args.people, args.rounds, log
     if "processes" in parts:
-        yield "processes", processes.compare(chosen.data, os.cpu_count() or 1, *by_turns)
+        yield "processes", processes.compare(args.data, os.cpu_count() or 1, *comparison_args)
     if "growth" in parts:
-        yield "growth", growth.compare(chosen.data, chosen.full_data, chosen.full, *by_turns)
+        yield "growth", growth.compare(args.data, args.full_data, args.full, *comparison_args)
     if {"throughput", "crowd", "processing"} & set(parts):
-        yield from _beside_the_ceiling(chosen, parts, settings, say)
+        yield from _beside_the_ceiling(args, parts, settings, log)
     if "streams" in parts:
-        # A platform of its own: what earlier runs left in memory is no client's.
-        with servers.veltrix(chosen.data, settings=streams.settings_for(chosen.clients)) as fresh:
-            yield "streams", streams.measure(fresh, chosen.clients, chosen.changes)
+        # Use a new server, so that memory left by earlier runs is not attributed to the clients.
+        with servers.veltrix(args.data, settings=streams.settings_for(args.clients)) as fresh_server:
+            yield "streams", streams.measure(fresh_server, args.clients, args.changes)
     if "held" in parts:
-        with servers.veltrix(chosen.data, settings=streams.settings_for(chosen.clients)) as fresh:
-            yield "held", streams.hold(fresh, chosen.clients, chosen.wait)
+        with servers.veltrix(args.data, settings=streams.settings_for(args.clients)) as fresh_server:
+            yield "held", streams.hold(fresh_server, args.clients, args.wait)
     if "slots" in parts:
-        with servers.veltrix(chosen.data, settings=settings) as fresh:
-            yield "slots", slots.measure(fresh, chosen.families)
+        with servers.veltrix(args.data, settings=settings) as fresh_server:
+            yield "slots", slots.measure(fresh_server, args.families)
     if "doors" in parts:
-        with servers.veltrix(chosen.data) as fresh:
-            people_per_s = min(chosen.rate, chosen.scans)
-            measured = doors.measure(fresh, chosen.doors, chosen.scans, chosen.duration, people_per_s)
-            yield "doors", measured
+        with servers.veltrix(args.data) as fresh_server:
+            people_per_s = min(args.rate, args.scans)
+            benchmark = doors.measure(fresh_server, args.doors, args.scans, args.duration, people_per_s)
+            yield "doors", benchmark
     if "console" in parts:
-        with servers.veltrix(chosen.data) as fresh:
-            sizes_of = (chosen.stored, chosen.people, chosen.connections, chosen.rounds)
-            yield "console", console.measure(fresh, *sizes_of)
+        with servers.veltrix(args.data) as fresh_server:
+            sizes = (args.stored, args.people, args.connections, args.rounds)
+            yield "console", console.measure(fresh_server, *sizes)
     if "invoices" in parts:
-        with servers.veltrix(chosen.data) as fresh:
-            yield "invoices", invoices.measure(fresh, chosen.invoices)
+        with servers.veltrix(args.data) as fresh_server:
+            yield "invoices", invoices.measure(fresh_server, args.invoices)
 
 
 def _beside_the_ceiling(
-    chosen: argparse.Namespace, parts: Sequence[str], settings: dict[str, str], say: Callable[[str], None]
+    args: argparse.Namespace, parts: Sequence[str], settings: dict[str, str], log: Callable[[str], None]
 ) -> Iterator[tuple[str, Sized]]:
-    """Yield the parts in which this version takes turns with the ceiling and other versions."""
-    sizes = {"throughput": (chosen.connections, chosen.people), "crowd": (chosen.crowd, chosen.crowd)}
+    """Yield the parts that compare this version with other versions and with `benchmarks.ceiling`."""
+    sizes = {"throughput": (args.connections, args.people), "crowd": (args.crowd, args.crowd)}
     with ExitStack() as stack:
-        veltrix = stack.enter_context(servers.veltrix(chosen.data, settings=settings))
+        veltrix = stack.enter_context(servers.veltrix(args.data, settings=settings))
         ceiling = stack.enter_context(servers.ceiling())
         others = [
-            stack.enter_context(servers.veltrix(chosen.data, str(checkout), settings, checkout))
-            for checkout in chosen.against
+            stack.enter_context(servers.veltrix(args.data, str(checkout), settings, checkout))
+            for checkout in args.against
         ]
         for part in (part for part in sizes if part in parts):
-            yield part, throughput.compare(ceiling, veltrix, *sizes[part], chosen.rounds, say, others)
+            yield part, throughput.compare(ceiling, veltrix, *sizes[part], args.rounds, log, others)
         if "processing" in parts:
             versions = [veltrix, *others]
-            for server in versions * (chosen.rounds if others else 1):
+            for server in versions * (args.rounds if others else 1):
                 yield (
                     "processing",
-                    throughput.measure(server, chosen.rate, chosen.duration, chosen.open, versions),
+                    throughput.measure(server, args.rate, args.duration, args.open, versions),
                 )
 
 
-def rows_of(part: str, coroutine: Sized, say: Callable[[str], None]) -> list[Row]:
+def rows_of(part: str, coroutine: Sized, log: Callable[[str], None]) -> list[Row]:
     """Run a part. A failure becomes a row with the reason, so that the other results are not lost."""
-    say(f"{part} …")
+    log(f"{part} …")
     try:
         return run_on_fast_loop(coroutine).rows()
     except (ClientError, ConnectionLost, ErrorPage, TimeoutError, AssertionError) as error:
@@ -262,15 +261,14 @@ def rows_of(part: str, coroutine: Sized, say: Callable[[str], None]) -> list[Row
 
 
 def main() -> int:
-    """Measure and print."""
-    chosen = arguments()
+    args = arguments()
     raise_file_limit()
     facts = machine.facts()
-    say = Console(stderr=True, highlight=False).print
-    if chosen.fsync_ms:
-        facts.append(("slow disk", f"each fsync of a server takes {chosen.fsync_ms:g} ms longer"))
-    with delayed_fsync(chosen.fsync_ms) if chosen.fsync_ms else nullcontext():
-        sections = [rows_of(part, coroutine, say) for part, coroutine in measure(chosen, say)]
+    log = Console(stderr=True, highlight=False).print
+    if args.fsync_ms:
+        facts.append(("slow disk", f"each fsync of a server takes {args.fsync_ms:g} ms longer"))
+    with delayed_fsync(args.fsync_ms) if args.fsync_ms else nullcontext():
+        sections = [rows_of(part, coroutine, log) for part, coroutine in measure(args, log)]
     table = Table(box=SIMPLE_HEAD, pad_edge=False, title="Veltrix benchmarks", title_justify="left")
     for name in ("what", "measured", ""):
         table.add_column(name, overflow="fold")
@@ -280,10 +278,10 @@ def main() -> int:
         table.add_section()
         for row in section:
             table.add_row(*row)
-    out = Console(highlight=False)
-    if not out.is_terminal:
-        out = Console(highlight=False, width=160)
-    out.print(table)
+    output = Console(highlight=False)
+    if not output.is_terminal:
+        output = Console(highlight=False, width=160)
+    output.print(table)
     return 1 if any(row[1] == "failed" for section in sections for row in section) else 0
 
 

@@ -23,11 +23,11 @@ from veltrix.observability.metrics import NullMetrics
 
 EVENT = "evt_" + "0" * 32
 BACKLOG = 4096
-GC_THRESHOLD = (50_000, 20, 100)  # as `veltrix serve` has it
+GC_THRESHOLD = (50_000, 20, 100)  # the same as in `veltrix serve`
 
 
 class Contact(msgspec.Struct):
-    """As in a registration's body."""
+    """The contact in a registration request."""
 
     name: str
     email: str
@@ -35,14 +35,14 @@ class Contact(msgspec.Struct):
 
 
 class Seat(msgspec.Struct):
-    """As in a registration's body."""
+    """A ticket in a registration request."""
 
     category: str
     attendee: dict[str, str] | None = None
 
 
 class Body(msgspec.Struct):
-    """As in a registration's body."""
+    """The body of a registration request."""
 
     contact: Contact
     seats: list[Seat]
@@ -55,10 +55,10 @@ numbers = itertools.count(1)
 
 
 async def register(request: Request) -> Response:
-    """Parse and answer; store nothing."""
+    """Parse a registration request and confirm it without storing anything."""
     body = decoder.decode(await request.body())
     number = next(numbers)
-    answer = {
+    response_body = {
         "registration": {
             "id": f"reg_{number:032x}",
             "event": EVENT,
@@ -67,12 +67,12 @@ async def register(request: Request) -> Response:
             "seats": [
                 {
                     "number": number * 64 + index,
-                    "category": seat.category,
+                    "category": ticket.category,
                     "price": {"amount_minor": 4900, "currency": "EUR"},
                     "status": "active",
                     "ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA",
                 }
-                for index, seat in enumerate(body.seats)
+                for index, ticket in enumerate(body.seats)
             ],
             "hold_deadline": None,
             "waitlist_ahead": None,
@@ -84,20 +84,20 @@ async def register(request: Request) -> Response:
         "decision": {"partition": 0, "offset": number, "log_time": "2026-01-01T00:00:00.000Z"},
     }
     headers = {"location": f"/v1/registrations/r1{number:042x}"}
-    return Response(encoder.encode(answer), 201, headers, "application/json")
+    return Response(encoder.encode(response_body), 201, headers, "application/json")
 
 
 async def event(request: Request) -> Response:
-    """The one event, with room for everybody."""
+    """Return the only event, which never sells out."""
     del request
-    shown = {
+    body = {
         "id": EVENT,
         "title": "The ceiling",
         "pools": [{"key": "house", "capacity": 10_000_000}],
         "categories": [{"key": "standard", "pools": ["house"]}],
         "seats_per_registration": 4,
     }
-    return Response(encoder.encode(shown), 200, media_type="application/json")
+    return Response(encoder.encode(body), 200, media_type="application/json")
 
 
 app = Starlette(

@@ -68,7 +68,7 @@ class Sizes:
 
     @classmethod
     def quick(cls) -> "Sizes":
-        """Return sizes that show that it works, not how fast."""
+        """Return small sizes for a smoke test."""
         return cls(20, 120, 3, 2.0, (60.0,), (30.0,), 200, 1, 10)
 
 
@@ -103,7 +103,7 @@ class Bench:
         return [f"http://{node.endpoint('http')}" for node in self.cluster.plan.of(Kind.REGISTRATION)]
 
     def look(self) -> Look:
-        """Return the current state; stopped processes are left out."""
+        """Read the metrics and CPU times of all running processes."""
         pages, cpu_s = {}, {}
         for kind in Kind:
             texts = []
@@ -119,17 +119,17 @@ class Bench:
                     cpu_s[kind] += times.user + times.system
                 if kind in SERVICES:
                     port = "http" if kind is Kind.REGISTRATION else "operations"
-                    with urlopen(f"http://{node.endpoint(port)}/metrics", timeout=30) as answer:
-                        texts.append(answer.read().decode())
+                    with urlopen(f"http://{node.endpoint(port)}/metrics", timeout=30) as response:
+                        texts.append(response.read().decode())
             pages[kind] = Page("\n".join(texts))
         return Look(pages, cpu_s)
 
-    def options(self, people: int, number: int = 0, **more: object) -> LoadOptions:
-        """Return the options of a run with one seat for each person. Each event starts at another process."""
-        doors = self.doors[number % len(self.doors) :] + self.doors[: number % len(self.doors)]
+    def options(self, people: int, number: int = 0, **overrides: object) -> LoadOptions:
+        """Return load options with one ticket per person. `number` rotates the list of target processes."""
+        urls = self.doors[number % len(self.doors) :] + self.doors[: number % len(self.doors)]
         base: dict[str, object] = {
-            "url": doors[0],
-            "also": tuple(doors[1:]),
+            "url": urls[0],
+            "also": tuple(urls[1:]),
             "api_key": self.key,
             "registrants": people,
             "capacity": 2 * people,
@@ -141,7 +141,7 @@ class Bench:
             "timeout_s": 60.0,
             "patience_s": 120.0,
         }
-        return LoadOptions(**(base | more))  # type: ignore[arg-type] # names and types as LoadOptions has them
+        return LoadOptions(**(base | overrides))  # type: ignore[arg-type] # names and types as LoadOptions has them
 
     async def settle(self) -> None:
         """Wait until the mails of the previous run are sent."""
@@ -158,7 +158,7 @@ class Bench:
 
 
 def gained(before: Look, after: Look, kind: Kind, name: str) -> Histogram:
-    """Return what a histogram gained over all processes of a kind."""
+    """Return the increase of a histogram between two snapshots, over all processes of a kind."""
     return after.pages[kind].histogram(name).since(before.pages[kind].histogram(name))
 
 
@@ -180,17 +180,17 @@ def steps_ms(before: Look, after: Look) -> dict[str, float]:
     decision_ms = gained(before, after, Kind.PROCESSING, "veltrix_decision_seconds").mean_s * 1e3
     append_ms = gained(before, after, Kind.REGISTRATION, "veltrix_log_append_seconds").mean_s * 1e3
     waited_ms = gained(before, after, Kind.REGISTRATION, "veltrix_decision_wait_seconds").mean_s * 1e3
-    found = {"append": append_ms, **batch}
-    found["queue"] = max(0.0, decision_ms - sum(batch.values()))
-    found["reply"] = max(0.0, waited_ms - append_ms - decision_ms + batch["publish"])
-    return {step: found[step] for step in STEPS}
+    means_ms = {"append": append_ms, **batch}
+    means_ms["queue"] = max(0.0, decision_ms - sum(batch.values()))
+    means_ms["reply"] = max(0.0, waited_ms - append_ms - decision_ms + batch["publish"])
+    return {step: means_ms[step] for step in STEPS}
 
 
 def cpu_text(before: Look, after: Look, requests: int, unit: str = "request") -> str:
     """Return the CPU time for each request by kind of process, the highest first."""
     used = {kind: (after.cpu_s[kind] - before.cpu_s[kind]) / max(1, requests) * 1e6 for kind in Kind}
-    shown = sorted(used.items(), key=lambda item: -item[1])
-    return f"CPU µs a {unit}: " + ", ".join(f"{kind} {value:,.0f}" for kind, value in shown if value >= 1)
+    ranked = sorted(used.items(), key=lambda item: -item[1])
+    return f"CPU µs a {unit}: " + ", ".join(f"{kind} {value:,.0f}" for kind, value in ranked if value >= 1)
 
 
 async def closed(
@@ -199,18 +199,22 @@ async def closed(
     """Run as fast as possible over a few connections. Return registrations a second over all events."""
     await bench.settle()
     before = bench.look()
-    each = max(1, connections // events)
+    per_event = max(1, connections // events)
     options = [
-        bench.options(people // events, number, concurrency=each, connections=each)
+        bench.options(people // events, number, concurrency=per_event, connections=per_event)
         for number in range(events)
     ]
-    together = asyncio.Barrier(events)
-    reports = await asyncio.gather(*(execute(one, together=together) for one in options))
+    barrier = asyncio.Barrier(events)
+    reports = await asyncio.gather(*(execute(event_options, together=barrier) for event_options in options))
     after = bench.look()
     began = min(report.history.attempts[0].sent_ns for report in reports)
-    ended = max(a.settled_ns or a.received_ns or 0 for report in reports for a in report.history.attempts)
+    ended = max(
+        attempt.settled_ns or attempt.received_ns or 0
+        for report in reports
+        for attempt in report.history.attempts
+    )
     rate = sum(report.figures.registered for report in reports) / ((ended - began) / 1e9)
-    worst = next((one for one in reports if one.verdict.word != "PASS"), reports[0])
+    worst = next((report for report in reports if report.verdict.word != "PASS"), reports[0])
     return rate, worst, before, after
 
 
@@ -242,40 +246,48 @@ async def latency(bench: Bench, rate: float, duration_s: float, goal: str) -> No
     options = bench.options(max(50, round(rate * 2)), rate_per_s=rate, duration_s=duration_s, capacity=people)
     report = await execute(options)
     after = bench.look()
-    seen, late = report.figures.total.latency, report.figures.lateness
+    client_latency, lateness = report.figures.total.latency, report.figures.lateness
     decisions = gained(before, after, Kind.PROCESSING, "veltrix_decision_seconds")
-    at = f"processing at {rate:,.0f}/s"
-    bench.say(f"{at}: mean {decisions.mean_s * 1e3:.1f} ms")
+    label = f"processing at {rate:,.0f}/s"
+    bench.say(f"{label}: mean {decisions.mean_s * 1e3:.1f} ms")
     p99 = f"p50 {decisions.quantile_s(0.5) * 1e3:.1f}, p99 {decisions.quantile_s(0.99) * 1e3:.1f} ms"
-    bench.rows.append((at, f"mean {decisions.mean_s * 1e3:.1f} ms", f"{p99}; {goal}"))
+    bench.rows.append((label, f"mean {decisions.mean_s * 1e3:.1f} ms", f"{p99}; {goal}"))
     steps = steps_ms(before, after)
     bench.rows.append(
         ("", "where", ", ".join(f"{step} {value:.1f}" for step, value in steps.items()) + " ms")
     )
     size = gained(before, after, Kind.PROCESSING, "veltrix_batch_commands").mean_s
-    remark = f"p99 {seen.p99_ms:.1f}, max {seen.max_ms:.0f} ms; batches of {size:.1f}" if seen else "nobody"
-    saw = f"mean {seen.mean_ms:.1f} ms" if seen else "-"
-    bench.rows.append(("clients saw, from the intended start", saw, remark))
-    share = f"{late.share:.1%}" if late else "-"
+    remark = (
+        f"p99 {client_latency.p99_ms:.1f}, max {client_latency.max_ms:.0f} ms; batches of {size:.1f}"
+        if client_latency
+        else "nobody"
+    )
+    client_mean = f"mean {client_latency.mean_ms:.1f} ms" if client_latency else "-"
+    bench.rows.append(("clients saw, from the intended start", client_mean, remark))
+    share = f"{lateness.share:.1%}" if lateness else "-"
     bench.rows.append(("left late (> 10 ms)", share, f"{report.verdict}"))
     bench.rows.append(("", "", cpu_text(before, after, len(report.history.attempts))))
 
 
 async def crowd(bench: Bench, people: int) -> None:
-    """Measure everybody at once."""
+    """Measure a rush in which everybody registers through the API at the same time."""
     await bench.settle()
     before = bench.look()
     report = await execute(bench.options(people, wait_s=30))
     after = bench.look()
-    seen = report.figures.total.latency
-    spread = f"p50 {seen.p50_ms / 1e3:.1f}, max {seen.max_ms / 1e3:.1f} s; " if seen else ""
+    client_latency = report.figures.total.latency
+    spread = (
+        f"p50 {client_latency.p50_ms / 1e3:.1f}, max {client_latency.max_ms / 1e3:.1f} s; "
+        if client_latency
+        else ""
+    )
     what = f"{people:,} at once, all answered after"
     bench.rows.append((what, f"{report.figures.registering_s:.1f} s", f"{spread}{report.verdict}"))
     bench.rows.append(("", "", cpu_text(before, after, people)))
 
 
 async def browsers(bench: Bench, people: int) -> None:
-    """Measure everybody at once on the pages, with tickets for a fifth of them."""
+    """Measure a rush of simultaneous browsers, with tickets for a fifth of them."""
     await bench.settle()
     before = bench.look()
     load = bench.options(people, capacity=people // 5, timeout_s=300.0)
@@ -316,8 +328,8 @@ async def pair(bench: Bench, sizes: Sizes) -> None:
         bench.rows.append((what, f"{rate:,.0f}/s", f"{remark}; the middle of {sizes.turns}"))
     bench.rows.append(("answers checked", " / ".join(sorted(verdicts)), "all turns"))
     cores = psutil.cpu_count() or 1
-    dearer = median(costs_us[2]) / max(1e-9, median(costs_us[1]))
-    remark = f"goal: 1.6 where cores allow (here {cores}); CPU a decision × {dearer:.2f}"
+    cost_ratio = median(costs_us[2]) / max(1e-9, median(costs_us[1]))
+    remark = f"goal: 1.6 where cores allow (here {cores}); CPU a decision × {cost_ratio:.2f}"
     bench.rows.append(("two against one", f"{median(rates[2]) / median(rates[1]):.2f} ×", remark))
 
 
@@ -336,14 +348,14 @@ async def connections(bench: Bench) -> None:
         link.drop()
     remark = f"p50 {median(took_ms):.1f}, max {max(took_ms):.1f} ms; goal: mean at most 5 ms"
     bench.rows.append(("connecting to PostgreSQL, at rest", f"mean {mean(took_ms):.1f} ms", remark))
-    look = bench.look()
-    text = [look.pages[kind] for kind in SERVICES]
-    made = [page.histogram("veltrix_postgres_connect_seconds") for page in text]
-    count = sum(one.count for one in made)
-    mean_ms = sum(one.total_s for one in made) / count * 1e3 if count else float("nan")
+    snapshot = bench.look()
+    pages = [snapshot.pages[kind] for kind in SERVICES]
+    histograms = [page.histogram("veltrix_postgres_connect_seconds") for page in pages]
+    count = sum(histogram.count for histogram in histograms)
+    mean_ms = sum(histogram.total_s for histogram in histograms) / count * 1e3 if count else float("nan")
     timed_out = sum(
         value
-        for page in text
+        for page in pages
         for name, labels, value in page.samples
         if name == "veltrix_postgres_connects_failed_total" and "timed_out" in labels
     )
@@ -402,20 +414,20 @@ def new_cluster(part: str, home: Path, *, has_engine_host: bool) -> LocalCluster
 
 @contextmanager
 def running(
-    part: str, chosen: argparse.Namespace, variables: dict[str, str], say: Callable[[str], None]
+    part: str, args: argparse.Namespace, variables: dict[str, str], log: Callable[[str], None]
 ) -> Iterator[Bench]:
     """Start a cluster for a part and remove it afterwards; or use the one that runs in `--data`."""
-    if is_cluster(chosen.data):
-        there = LocalCluster.open(chosen.data, Tools.here())
-        yield Bench(there, new_key(there), say)
+    if is_cluster(args.data):
+        existing = LocalCluster.open(args.data, Tools.here())
+        yield Bench(existing, new_key(existing), log)
         return
-    home = Path(tempfile.mkdtemp(prefix="veltrix-bench-", dir=chosen.data or "/var/tmp"))
-    cluster = replace(new_cluster(part, home, has_engine_host=chosen.round_trip_ms > 0), variables=variables)
-    say(f"{part}: starting {len(cluster.plan.nodes)} processes …")
+    home = Path(tempfile.mkdtemp(prefix="veltrix-bench-", dir=args.data or "/var/tmp"))
+    cluster = replace(new_cluster(part, home, has_engine_host=args.round_trip_ms > 0), variables=variables)
+    log(f"{part}: starting {len(cluster.plan.nodes)} processes …")
     try:
         cluster.up()
-        bench = Bench(cluster, new_key(cluster), say, chosen.round_trip_ms)
-        bench.delay_engines(chosen.round_trip_ms)
+        bench = Bench(cluster, new_key(cluster), log, args.round_trip_ms)
+        bench.delay_engines(args.round_trip_ms)
         yield bench
     finally:
         cluster.down()
@@ -427,15 +439,15 @@ def is_cluster(directory: Path | None) -> bool:
     return directory is not None and (directory / PLAN_FILE).exists()
 
 
-def rows_of(part: str, chosen: argparse.Namespace, sizes: Sizes, say: Callable[[str], None]) -> list[Row]:
+def rows_of(part: str, args: argparse.Namespace, sizes: Sizes, log: Callable[[str], None]) -> list[Row]:
     """Run a part. A failure becomes a row with the reason, so that the other results are not lost."""
-    latency = f"{chosen.round_trip_ms} ms to the engines and back" if chosen.round_trip_ms else ""
+    latency = f"{args.round_trip_ms} ms to the engines and back" if args.round_trip_ms else ""
     rows: list[Row] = [(f"cluster: {part}", "", latency)]
 
     async def sell() -> None:
         async with paid.running_doubles("stripe", PROVIDER_LATENCY_S, ORGANIZER) as doubles:
             with ExitStack() as stack:  # starting a cluster blocks, and its services call the doubles
-                cluster = running(part, chosen, doubles.settings, say)
+                cluster = running(part, args, doubles.settings, log)
                 bench = await asyncio.to_thread(stack.enter_context, cluster)
                 await paid_sale(replace(bench, rows=rows), doubles, sizes)
 
@@ -443,7 +455,7 @@ def rows_of(part: str, chosen: argparse.Namespace, sizes: Sizes, say: Callable[[
         if part == "paid":
             run_on_fast_loop(sell())
         else:
-            with running(part, chosen, {}, say) as bench:
+            with running(part, args, {}, log) as bench:
                 run_on_fast_loop(measure(part, replace(bench, rows=rows), sizes))
     except (ClientError, ClusterError, OSError) as error:
         rows.append((part, "failed", f"{type(error).__name__}: {error}"))
@@ -451,7 +463,6 @@ def rows_of(part: str, chosen: argparse.Namespace, sizes: Sizes, say: Callable[[
 
 
 def arguments() -> argparse.Namespace:
-    """Return the selected parts and sizes."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.cluster", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
     parser.add_argument("--quick", action="store_true", help="small and short: shows that it works")
@@ -462,30 +473,31 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--round-trip-ms", type=int, default=0, help="latency between services and engines; needs root"
     )
-    chosen = parser.parse_args()
-    if chosen.round_trip_ms < 0 or chosen.round_trip_ms % 2:
+    args = parser.parse_args()
+    if args.round_trip_ms < 0 or args.round_trip_ms % 2:
         parser.error("--round-trip-ms takes an even number, such as 2")
-    if is_cluster(chosen.data):
-        if chosen.round_trip_ms or "paid" in chosen.parts:
+    if is_cluster(args.data):
+        if args.round_trip_ms or "paid" in args.parts:
             parser.error("paid and --round-trip-ms start their own cluster; choose another --data")
-        chosen.parts = chosen.parts or [part for part in PARTS if part != "paid"]
-    if unknown := set(chosen.parts) - set(PARTS):
+        args.parts = args.parts or [part for part in PARTS if part != "paid"]
+    if unknown := set(args.parts) - set(PARTS):
         parser.error(f"there is no part {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
-    return chosen
+    return args
 
 
 def main() -> int:
-    """Measure and print."""
-    chosen = arguments()
+    args = arguments()
     raise_file_limit()
     facts = machine.facts()
-    say = Console(stderr=True, highlight=False).print
-    sizes = Sizes.quick() if chosen.quick else Sizes()
-    sections = [rows_of(part, chosen, sizes, say) for part in chosen.parts or PARTS]
+    log = Console(stderr=True, highlight=False).print
+    sizes = Sizes.quick() if args.quick else Sizes()
+    sections = [rows_of(part, args, sizes, log) for part in args.parts or PARTS]
     failed = any(row[1] == "failed" for section in sections for row in section)
-    if chosen.json:
+    if args.json:
         rows = [
-            dict(zip(("what", "measured", "remark"), row, strict=True)) for each in sections for row in each
+            dict(zip(("what", "measured", "remark"), row, strict=True))
+            for section in sections
+            for row in section
         ]
         print(json.dumps({"machine": dict(facts), "rows": rows}, indent=2))
         return int(failed)

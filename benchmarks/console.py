@@ -1,4 +1,4 @@
-"""Measures the console on a large event, and what its work costs people who register meanwhile."""
+"""Measures the organizer console on a large event, and how much its use slows concurrent registrations."""
 
 import asyncio
 import re
@@ -24,7 +24,7 @@ _EXPORTS = 3
 
 @dataclass
 class Console:
-    """The results: times of pages by name, and registrations a second without and with console work."""
+    """Response times by page, and registrations per second without and with console activity."""
 
     people: int
     pages_ms: dict[str, list[float]] = field(default_factory=dict)
@@ -66,9 +66,9 @@ class Console:
 async def measure(veltrix: Server, stored: int, people: int, connections: int, rounds: int) -> Console:
     """Fill an event, open each page as its owner, then let people register without and with console work."""
     console = Console(stored)
-    filling = HttpClient(Target.of(veltrix.url), veltrix.key, _TIMEOUT_S)
-    path = f"/v1/events/{await event_with(filling, 'large', stored)}"
-    await filling.close()
+    setup_client = HttpClient(Target.of(veltrix.url), veltrix.key, _TIMEOUT_S)
+    path = f"/v1/events/{await event_with(setup_client, 'large', stored)}"
+    await setup_client.close()
     headers = {"authorization": f"Bearer {veltrix.key}"}
     async with httpx.AsyncClient(base_url=veltrix.url, headers=headers, timeout=_TIMEOUT_S) as organizer:
         async with signed_in(veltrix) as member:
@@ -87,18 +87,18 @@ async def measure(veltrix: Server, stored: int, people: int, connections: int, r
 
 async def measure_first_page(veltrix: Server) -> list[float]:
     """Add events with a few people, every tenth with an application, and time the page with their tasks."""
-    filling = HttpClient(Target.of(veltrix.url), veltrix.key, _TIMEOUT_S)
+    setup_client = HttpClient(Target.of(veltrix.url), veltrix.key, _TIMEOUT_S)
     async with signed_in(veltrix) as member:
         for number in range(_EVENTS):
             has_task = number % 10 == 0
-            event = await event_with(filling, f"season-{number}", 3, {"needs_approval": has_task})
+            event = await event_with(setup_client, f"season-{number}", 3, {"needs_approval": has_task})
             if has_task:
                 contact = {"name": "Guest", "email": f"guest{number}@example.org"}
                 application = {"contact": contact, "seats": [{"category": "std"}]}
                 (await member.post(f"/v1/events/{event}/registrations", json=application)).raise_for_status()
-        while not (await asked(filling, "GET", "/v1/tasks"))["complete"]:
+        while not (await asked(setup_client, "GET", "/v1/tasks"))["complete"]:
             pass  # each request counts further events
-        await filling.close()
+        await setup_client.close()
         assert "1 application" in (await member.get("/console")).text
         return await _times_ms(member, "/console")
 
@@ -113,7 +113,7 @@ async def measure_busy_first_page(
 
 @asynccontextmanager
 async def signed_in(veltrix: Server) -> AsyncIterator[httpx.AsyncClient]:
-    """An owner's browser."""
+    """Yield an HTTP client that is signed in to the console as an owner."""
     link = veltrix.sign_in()
     path = link[link.index("/console/") :]
     async with httpx.AsyncClient(base_url=veltrix.url, timeout=_TIMEOUT_S, follow_redirects=True) as browser:
@@ -124,9 +124,9 @@ async def signed_in(veltrix: Server) -> AsyncIterator[httpx.AsyncClient]:
 
 async def _open_pages(console: Console, member: httpx.AsyncClient, path: str) -> None:
     event = path.replace("/v1/", "/console/")
-    found = await member.get(f"{event}/people")
-    first = re.search(rf'href="({event}/people/reg_[0-9a-f]+)', found.text)
-    assert first is not None, found.text[:2_000]
+    response = await member.get(f"{event}/people")
+    first = re.search(rf'href="({event}/people/reg_[0-9a-f]+)', response.text)
+    assert first is not None, response.text[:2_000]
     pages = {
         "list of events": "/console",
         "overview": event,
@@ -151,7 +151,7 @@ async def _times_ms(member: httpx.AsyncClient, address: str) -> list[float]:
 
 
 async def _register(veltrix: Server, people: int, connections: int, seed: int) -> float:
-    """Registrations a second for another event."""
+    """Register people for a new event and return the registrations per second."""
     report = await execute(
         LoadOptions(
             url=veltrix.url, api_key=veltrix.key, registrants=people, concurrency=connections,
@@ -170,7 +170,7 @@ async def _start_jobs(organizer: httpx.AsyncClient, path: str, subject: str) -> 
 
 
 async def _work(organizer: httpx.AsyncClient, path: str, number: int) -> None:
-    """Do what a busy organizer does until cancelled."""
+    """Start a message and an export, then run searches until cancelled."""
     await _start_jobs(organizer, path, f"News {number}")
     while True:
         for part in ("mull", "g1234", "kowalski 9"):

@@ -20,7 +20,7 @@ from veltrix.app.process import raise_file_limit
 from veltrix.lab.load.client import Target, connections_allowed
 
 LOST = -1
-"""Counted for a client that was refused or heard nothing, or whose connection ended."""
+"""The value recorded for a client that was refused, timed out or lost its connection."""
 _OF_A_PROCESS = 15_000
 _OF_AN_ADDRESS = 5_000
 _AT_ONCE = 64
@@ -32,9 +32,9 @@ _REFUSED = re.compile(rb"HTTP/1\.1 [45]")
 
 @dataclass(frozen=True)
 class Round:
-    """What all clients wait for: a number from `least` on, which `pattern` finds in what they receive.
+    """A step in which each client waits until `pattern` captures a number >= `least` in the received data.
 
-    Before that, each sends one of the `payloads`, if there are any; with `patient`, only a few at once.
+    Each client first sends one of the `payloads`, if any. `patient` limits the concurrent requests.
     """
 
     pattern: bytes
@@ -45,26 +45,26 @@ class Round:
 
 @dataclass
 class Heard:
-    """When the clients received it, and how many received each number."""
+    """The times at which the clients finished a round, and how many received each number."""
 
     times_s: list[float] = field(default_factory=list)
     numbers: Counter[int] = field(default_factory=Counter)
 
 
 class Crowd:
-    """Clients of one server."""
+    """Controls the client processes through their pipes."""
 
     def __init__(self, pipes: Sequence[Connection]) -> None:
         self._pipes = pipes
 
-    async def ask(self, wanted: Round) -> Heard:
-        """What all clients have received in a round."""
-        return await (await self.begin(wanted))
+    async def ask(self, round_spec: Round) -> Heard:
+        """Run a round and return its result."""
+        return await (await self.begin(round_spec))
 
-    async def begin(self, wanted: Round) -> asyncio.Task[Heard]:
-        """Let all clients begin; the result comes when the last has what it waits for."""
+    async def begin(self, round_spec: Round) -> asyncio.Task[Heard]:
+        """Start a round, and return a task that completes when the last client has finished."""
         for pipe in self._pipes:
-            pipe.send(wanted)
+            pipe.send(round_spec)
         for pipe in self._pipes:
             await asyncio.to_thread(pipe.recv)
         return asyncio.create_task(self._heard())
@@ -72,26 +72,28 @@ class Crowd:
     async def _heard(self) -> Heard:
         total = Heard()
         for pipe in self._pipes:
-            heard: Heard = await asyncio.to_thread(pipe.recv)
-            total.times_s += heard.times_s
-            total.numbers += heard.numbers
+            result: Heard = await asyncio.to_thread(pipe.recv)
+            total.times_s += result.times_s
+            total.numbers += result.numbers
         total.times_s.sort()
         return total
 
 
 @asynccontextmanager
 async def crowd(target: Target, clients: int) -> AsyncIterator[Crowd]:
-    """Clients that connect when they first send something."""
+    """Start the client processes. Each client connects when it sends its first request."""
     context = get_context("spawn")
-    most = connections_allowed(_OF_A_PROCESS, raise_file_limit())
+    per_process = connections_allowed(_OF_A_PROCESS, raise_file_limit())
     pipes, processes = [], []
-    for first in range(0, clients, most):
-        ours, theirs = context.Pipe()
-        numbers = range(first, min(first + most, clients))
-        process = context.Process(target=_run, args=(theirs, target.host, target.port, numbers), daemon=True)
+    for first in range(0, clients, per_process):
+        parent_pipe, child_pipe = context.Pipe()
+        numbers = range(first, min(first + per_process, clients))
+        process = context.Process(
+            target=_run, args=(child_pipe, target.host, target.port, numbers), daemon=True
+        )
         process.start()
-        theirs.close()
-        pipes.append(ours)
+        child_pipe.close()
+        pipes.append(parent_pipe)
         processes.append(process)
     try:
         yield Crowd(pipes)
@@ -119,7 +121,7 @@ class _Clients:
         self._heard = Heard()
 
     def run(self) -> None:
-        """Do what the other process says, until it closes the connection."""
+        """Run the rounds that the parent process sends, until it closes the pipe."""
         while True:
             if self._waiting and time.monotonic() > self._until_s:
                 for number in list(self._waiting):
@@ -133,14 +135,14 @@ class _Clients:
                 except EOFError:
                     return
 
-    def _begin(self, wanted: Round) -> None:
-        self._round, self._heard = wanted, Heard()
+    def _begin(self, round_spec: Round) -> None:
+        self._round, self._heard = round_spec, Heard()
         self._waiting = set(self._open or self._numbers)
         self._until_s = time.monotonic() + _ROUND_S
         self._commands.send("begun")
-        if wanted.payloads:
+        if round_spec.payloads:
             self._left = iter(sorted(self._waiting))
-            for _ in range(_AT_ONCE if wanted.patient else len(self._waiting)):
+            for _ in range(_AT_ONCE if round_spec.patient else len(self._waiting)):
                 self._send_next()
 
     def _send_next(self) -> None:
@@ -168,19 +170,19 @@ class _Clients:
             self._selector.unregister(client)
             self._open.pop(number).close()
             self._count(number, LOST)
-        elif found := re.findall(self._round.pattern, received):
-            last = int(found[-1])
+        elif matches := re.findall(self._round.pattern, received):
+            last = int(matches[-1])
             if last >= self._round.least:
                 self._count(number, last)
         elif _REFUSED.match(received):
             self._count(number, LOST)
 
-    def _count(self, number: int, heard: int) -> None:
+    def _count(self, number: int, value: int) -> None:
         if number not in self._waiting:
             return
         self._waiting.remove(number)
         self._heard.times_s.append(time.monotonic())
-        self._heard.numbers[heard] += 1
+        self._heard.numbers[value] += 1
         if not self._waiting:
             self._commands.send(self._heard)
         elif self._round.patient:

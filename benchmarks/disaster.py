@@ -1,4 +1,4 @@
-"""`python -m benchmarks.disaster`: what a lost machine loses, how soon it sells again, and what that costs.
+"""`python -m benchmarks.disaster`: data loss and downtime after losing a machine, and replication cost.
 
 It uses the tests' SeaweedFS (`make engines`) and their double of Stripe. Every disaster fails unless the
 audit passes and the restore names exactly the lost online payments.
@@ -60,7 +60,7 @@ async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
 
 
 def cpu_s(sale: Sale) -> float:
-    """Of Veltrix and Litestream, without the storage and the buyers."""
+    """Return the CPU time of Veltrix and Litestream, excluding the storage server and the buyers."""
     return sum(sum(process.cpu_times()[:4]) for process in sale.machine.processes())
 
 

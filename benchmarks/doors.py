@@ -1,4 +1,4 @@
-"""Measures check-in: phones scan tickets of an event and follow its list, while people register for it."""
+"""Measures check-in: phones scan tickets and poll the ticket list while people register for the event."""
 
 import asyncio
 import json
@@ -23,7 +23,7 @@ _FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 
 @dataclass
 class Doors:
-    """The results: how long scans and lists took, and how the registrations went meanwhile."""
+    """The latencies of scans and list requests, and the report of the concurrent registrations."""
 
     phones: int
     rate_per_s: float
@@ -35,9 +35,9 @@ class Doors:
 
     def rows(self) -> list[tuple[str, str, str]]:
         """Return the table rows: what, value, remark."""
-        assert self.report is not None, "it was measured"
+        assert self.report is not None, "the benchmark has not run"
         latency = self.report.figures.total.latency
-        assert latency is not None, "nobody was answered"
+        assert latency is not None, "no request got a response"
         p50_ms, scanned = _part(self.scans_ms, 0.5), len(self.scans_ms)
         reached = scanned / self.took_s
         scans = f"{self.phones} phones, {self.rate_per_s:g} scans a second: p99"
@@ -59,7 +59,7 @@ def _part(values: list[float], share: float) -> float:
 
 @dataclass
 class Phone:
-    """A helper's phone: it scans one ticket after the other, and follows the list beside that."""
+    """A check-in phone that scans tickets sequentially and polls the ticket list concurrently."""
 
     doors: Doors
     event: str
@@ -69,18 +69,18 @@ class Phone:
     cursor: str = ""
 
     async def scan(self, tickets: list[tuple[float, str]]) -> None:
-        """Scan each ticket when it is due, or else when the one before is answered."""
+        """Scan each ticket at its scheduled time, or as soon as the previous scan has finished."""
         for due_s, ticket in tickets:
             await asyncio.sleep(max(0.0, due_s - time.perf_counter()))
             began_s = time.perf_counter()
             scan = {"scan_id": ticket, "ticket": ticket, "scanned_at": datetime.now(UTC).isoformat()}
-            sent = json.dumps({"scans": [scan]}).encode()
-            answer = await self.scans.ask("POST", f"/door/{self.event}/scans", sent, self.headers)
+            body = json.dumps({"scans": [scan]}).encode()
+            response = await self.scans.ask("POST", f"/door/{self.event}/scans", body, self.headers)
             self.doors.scans_ms.append((time.perf_counter() - began_s) * 1000)
-            self.doors.refused += json.loads(answer.body)["results"][0]["result"] != "in"
+            self.doors.refused += json.loads(response.body)["results"][0]["result"] != "in"
 
     async def load(self) -> None:
-        """Read the list, or what has changed since."""
+        """Fetch the changes to the ticket list since the last call."""
         complete = False
         while not complete:
             path = f"/door/{self.event}/tickets?cursor={self.cursor}"
@@ -123,18 +123,18 @@ async def measure(
     for task in following:
         task.cancel()
     await asyncio.gather(*following, return_exceptions=True)
-    for client in (organizer, *(each for phone in staff for each in (phone.scans, phone.lists))):
+    for client in (organizer, *(http for phone in staff for http in (phone.scans, phone.lists))):
         await client.close()
     return doors
 
 
 async def open_phone(doors: Doors, veltrix: Server, event: str, path: str) -> Phone:
-    """A phone that has opened the link."""
+    """Open the helper link at `path` and return the authorized phone."""
     clients = [HttpClient(Target.of(veltrix.url), None, _TIMEOUT_S) for _ in range(2)]
     joined = await clients[0].ask("POST", path, b"name=Tom", _FORM)
     headers = {"Cookie": joined.headers["set-cookie"].partition(";")[0]}
     page = (await clients[0].ask("GET", f"/door/{event}", headers=headers)).body.decode()
-    found = re.search(r'data-door="([^"]*)"', page)
-    assert found is not None, page
-    headers["X-Door"] = json.loads(unescape(found.group(1)))["csrf"]
+    match = re.search(r'data-door="([^"]*)"', page)
+    assert match is not None, page
+    headers["X-Door"] = json.loads(unescape(match.group(1)))["csrf"]
     return Phone(doors, event, headers, clients[0], clients[1])

@@ -1,7 +1,7 @@
-"""A draw with very many entries, while somebody registers for another event.
+"""Measures a ticket lottery (a draw) with very many entries, during registrations for another event.
 
-The server starts when the time to enter is up, so it must load the entries first. The draw does not use the
-beacon, which would only add half a minute of waiting.
+The server starts after the entry deadline, so it must load the entries first. The draw does not use the
+randomness beacon, which would only add half a minute of waiting.
 """
 
 import asyncio
@@ -42,7 +42,7 @@ _CLOCK_REQUESTS_MAX = 5_000
 
 @dataclass
 class Drawn:
-    """The results. `decided_s` and `mailed_s` count from the reveal, and so do the CPU times."""
+    """The measurements. `decided_s`, `mailed_s` and the CPU times start when the seed is revealed."""
 
     entries: int = 0
     closed_s: float = 0.0
@@ -61,7 +61,7 @@ class Drawn:
 
     @property
     def tickets(self) -> int:
-        """Return how many win."""
+        """Return the number of winners."""
         return max(1, self.entries // ENTRIES_FOR_A_TICKET)
 
     def rows(self) -> list[tuple[str, str, str]]:
@@ -98,14 +98,16 @@ class Drawn:
         ]
 
 
-async def measure(data: Path | None, kept: Path | None, entries: int, say: Callable[[str], None]) -> Drawn:
-    """Draw on a copy of `kept`, which is filled if it is missing. Without it the data is temporary."""
+async def measure(
+    data: Path | None, cache_directory: Path | None, entries: int, log: Callable[[str], None]
+) -> Drawn:
+    """Run the draw on a copy of `cache_directory` (filled if missing), or on temporary data."""
     assert can_measure(), "this system does not tell the CPU time of other processes"
     with ExitStack() as stack:
         directory = Path(stack.enter_context(TemporaryDirectory(prefix="veltrix-bench-", dir=data)))
-        prepared = await fill(kept or directory, entries, say)
-        if kept is not None:
-            shutil.copytree(kept / "data", directory / "data", copy_function=_copy_to_disk)
+        prepared = await fill(cache_directory or directory, entries, log)
+        if cache_directory is not None:
+            shutil.copytree(cache_directory / "data", directory / "data", copy_function=_copy_to_disk)
         platform = LocalPlatform.start(directory)
         stack.callback(platform.stop)
         ledger = await SqliteLedger.open(platform.data / "ledger.db", read_only=True)
@@ -117,13 +119,13 @@ async def measure(data: Path | None, kept: Path | None, entries: int, say: Calla
 
 
 def _copy_to_disk(source: str, target: str) -> None:
-    """Otherwise the server's first fsync would write the whole copy."""
+    """Copy a file and fsync it, so that the server's first fsync need not write the whole copy."""
     with Path(shutil.copy2(source, target)).open("rb") as file:
         os.fsync(file.fileno())
 
 
 class _Observer:
-    """Follows the draw by its published proof, and looks into the stores for what that does not say."""
+    """Follows the draw through its published proof, and reads the remaining data from the stores."""
 
     def __init__(self, platform: LocalPlatform, prepared: Prepared, ledger: SqliteLedger) -> None:
         self._platform = platform
@@ -135,34 +137,36 @@ class _Observer:
         self._waited_ms = self._drawn.closing_ms
 
     async def watch(self) -> Drawn:
-        """Without the beacon, the reveal follows the closing at once."""
-        drawn, ready_s, deciding = self._drawn, time.time(), [self._platform.process.pid]
+        """Measure each phase of the draw. Without the beacon, the reveal directly follows the closing."""
+        result, ready_s, deciding = self._drawn, time.time(), [self._platform.process.pid]
         registering = asyncio.create_task(self._register_elsewhere())
         try:
             proof = await self._proof_when(lambda proof: proof.list_hash is not None)
-            drawn.closed_s = time.time() - max(ready_s, (parse_instant(proof.closes_at) or 0) / 1000)
-            drawn.entries, self._waited_ms = proof.entries or 0, drawn.drawing_ms
+            result.closed_s = time.time() - max(ready_s, (parse_instant(proof.closes_at) or 0) / 1000)
+            result.entries, self._waited_ms = proof.entries or 0, result.drawing_ms
             processes = ProcessTree(self._platform.process.pid)
             revealed_s, cpu_s, deciding_cpu_s = time.time(), processes.cpu_s(), processes.cpu_s(deciding)
             proof = await self._proof_when(lambda proof: proof.phase == DrawPhase.DONE)
-            drawn.decided_s, drawn.decided_cpu_s = time.time() - revealed_s, processes.cpu_s() - cpu_s
-            drawn.deciding_process_cpu_s = processes.cpu_s(deciding) - deciding_cpu_s
+            result.decided_s, result.decided_cpu_s = time.time() - revealed_s, processes.cpu_s() - cpu_s
+            result.deciding_process_cpu_s = processes.cpu_s(deciding) - deciding_cpu_s
         finally:
             registering.cancel()
             await asyncio.wait([registering])
         if not registering.cancelled():
             registering.result()
-        drawn.mailed_s = await self._wait_for_notices() - revealed_s
-        drawn.planned_s, drawn.planned_cpu_s = time.time() - revealed_s, processes.cpu_s() - cpu_s
+        result.mailed_s = await self._wait_for_notices() - revealed_s
+        result.planned_s, result.planned_cpu_s = time.time() - revealed_s, processes.cpu_s() - cpu_s
         began_s = time.time()
-        listed = await self._visitor.ask("GET", f"{self._path}/entries")
-        drawn.listed_s, drawn.list_bytes = time.time() - began_s, len(listed.body)
+        entry_list = await self._visitor.ask("GET", f"{self._path}/entries")
+        result.listed_s, result.list_bytes = time.time() - began_s, len(entry_list.body)
         results = await self._visitor.ask("GET", f"{self._path}/results")
-        drawn.peak_memory_bytes = processes.peak_memory_bytes()
+        result.peak_memory_bytes = processes.peak_memory_bytes()
         await self._visitor.close()
-        drawn.clock_cpu_s = await self._cpu_s_of_clock(processes)
-        await self._check_order(proof, listed.body.decode().splitlines(), results.body.decode().splitlines())
-        return drawn
+        result.clock_cpu_s = await self._cpu_s_of_clock(processes)
+        await self._check_order(
+            proof, entry_list.body.decode().splitlines(), results.body.decode().splitlines()
+        )
+        return result
 
     async def _proof_when(self, condition: Callable[[DrawProof], bool]) -> DrawProof:
         while True:
@@ -179,15 +183,15 @@ class _Observer:
                 contact = {"name": "Ada", "email": f"ada{number}@example.org"}
                 body = json.dumps({"contact": contact, "seats": [{"category": "std"}]}).encode()
                 began_s, waited_ms = time.perf_counter(), self._waited_ms
-                answer = await client.ask("POST", path, body, {"Prefer": "wait=60"})
-                assert answer.status == 201, answer.body
+                response = await client.ask("POST", path, body, {"Prefer": "wait=60"})
+                assert response.status == 201, response.body
                 waited_ms.append((time.perf_counter() - began_s) * 1000)
                 await asyncio.sleep(2 * _POLL_S)
         finally:
             await client.close()
 
     async def _wait_for_notices(self) -> float:
-        """Wait until all are planned and the winners' are sent. Return when the last of those was."""
+        """Wait until all notices are planned, and return the time at which the last winner's was sent."""
         head, held = await self._ledger.head(0), frozenset({RegistrationStatus.HELD})
         assert head is not None
         winners = await self._ledger.registrations(
@@ -207,11 +211,13 @@ class _Observer:
         return await cpu_s_of_request(processes, f"{self._platform.url}/time", requests)
 
     async def _check_order(self, proof: DrawProof, lines: list[str], results: list[str]) -> None:
-        """Each entry has its published place, the first ones hold the seats, and the rest wait in order."""
+        """Assert that each entry has its published rank, the winners hold seats and the rest are
+        waitlisted.
+        """
         verification = verify(proof, lines, results=results)
         assert not verification.failures, verification.failures
-        wanted, after, place = Filter(self._prepared.event), -1, 0
-        while page := await self._ledger.registrations(wanted, after, _PAGE):
+        event_filter, after, place = Filter(self._prepared.event), -1, 0
+        while page := await self._ledger.registrations(event_filter, after, _PAGE):
             for registration in page:
                 assert entry_id(registration.id) == verification.order[place], f"place {place + 1} differs"
                 place += 1
@@ -224,7 +230,7 @@ class _Observer:
 
 
 async def _sent_notice(notices: SqliteNotices, registration: str) -> str:
-    """Wait for the first one of a registration, and return its id."""
+    """Wait until a notice of the registration is sent, and return its id."""
     while True:
         for notice, status, *_ in await notices.of_registration(registration):
             if status is NoticeStatus.ACCEPTED:

@@ -1,4 +1,4 @@
-"""A data directory with a draw whose time is up, and its confirmed entries.
+"""Builds a data directory with a ticket lottery (a draw) that is due, and its confirmed entries.
 
 Requests would take minutes. So the two commands of each entrant are appended to the log and decided while the
 server is stopped, and their two mails count as sent.
@@ -47,21 +47,21 @@ class Prepared:
     key: str
 
 
-async def fill(directory: Path, entries: int, say: Callable[[str], None]) -> Prepared:
-    """Prepare a new platform in `directory`. One that is full stays as it is."""
-    full = directory / "full"
-    if not full.exists():
+async def fill(directory: Path, entries: int, report_progress: Callable[[str], None]) -> Prepared:
+    """Prepare the draw in `directory`, unless an earlier run already did."""
+    marker = directory / "full"
+    if not marker.exists():
         if (directory / "data").exists():
             raise PlatformError(f"{directory} was filled only in part; delete it")
         prepared = await _create_events(directory, max(1, entries // ENTRIES_FOR_A_TICKET))
-        await _enter(directory / "data", prepared.event, entries, say)
-        full.touch(0o600)
-        full.write_text(f"{prepared.event} {prepared.other_event} {prepared.key}", encoding="utf-8")
-    return Prepared(*full.read_text(encoding="utf-8").split())
+        await _enter(directory / "data", prepared.event, entries, report_progress)
+        marker.touch(0o600)
+        marker.write_text(f"{prepared.event} {prepared.other_event} {prepared.key}", encoding="utf-8")
+    return Prepared(*marker.read_text(encoding="utf-8").split())
 
 
 async def _create_events(directory: Path, tickets: int) -> Prepared:
-    """The draw's event stays a draft, so that this server does not close it."""
+    """Create both events. The draw's event stays a draft, so that this server does not close the draw."""
     with running(directory) as server:
         organizer = server.http()
         other_event = await event_with(organizer, "talk", 0)
@@ -117,7 +117,7 @@ class _Processor:
         return changes.facts
 
 
-async def _enter(data: Path, event_id: str, entries: int, say: Callable[[str], None]) -> None:
+async def _enter(data: Path, event_id: str, entries: int, report_progress: Callable[[str], None]) -> None:
     async with AsyncExitStack() as stack:
         log = await SqliteLog.open(data / "log.db")
         ledger = await SqliteLedger.open(data / "ledger.db")
@@ -139,13 +139,16 @@ async def _enter(data: Path, event_id: str, entries: int, say: Callable[[str], N
             facts = await processor.decide(orders, Actor.REGISTRANT)
             await processor.decide([_confirmation(fact) for fact in facts], Actor.REGISTRANT, holder=1)
             if (start + len(keys)) // _PROGRESS_EVERY > start // _PROGRESS_EVERY:
-                say(f"filling: {start + len(keys):,} of {entries:,} entries")
+                report_progress(f"filling: {start + len(keys):,} of {entries:,} entries")
         await ledger.relayed(0, head.term, state.next_seq - 1)
         await _move_followers(data, *await ledger.facts(0, state.next_seq - 2, 1))
 
 
 async def _move_followers(data: Path, last: NumberedFact) -> None:
-    """A running server would have passed these facts long ago. Entries have no rows in the journal."""
+    """Advance the notice and journal cursors to `last`, as a running server would have.
+
+    Entries have no rows in the journal.
+    """
     notices = await SqliteNotices.open(data / "notices.db")
     await notices.record(0, await notices.position(0), last.seq, Planned())
     await notices.close()
@@ -157,9 +160,9 @@ async def _move_followers(data: Path, last: NumberedFact) -> None:
 def _order(event: str, hashes: KeyedHashes, number: int, key_id: str, key: bytes) -> tuple[str, Register]:
     identity, email = command_id(["enter", str(number)]), f"fan{number}@example.org"
     nonce = SystemEntropy().token(NONCE_BYTES)
-    box = encrypt_person(Person(f"Fan {number}", email), key, nonce, event, identity, key_id, 1)
+    payload = encrypt_person(Person(f"Fan {number}", email), key, nonce, event, identity, key_id, 1)
     origin = Origin(hashes.origin(f"network {number}"), hashes.origin(email))
-    return identity, Register(hashes.person(email), box, ("std",), 1, origin=origin)
+    return identity, Register(hashes.person(email), payload, ("std",), 1, origin=origin)
 
 
 def _confirmation(numbered: NumberedFact) -> tuple[str, VerifyEntry]:

@@ -1,4 +1,4 @@
-"""Events with many people, for parts that measure something else than registering."""
+"""Creates events with many registrations, as the setup of other benchmarks."""
 
 import json
 from collections.abc import Mapping
@@ -12,17 +12,17 @@ _FAMILIES = ("Müller", "Nguyen", "García", "Smith", "Yılmaz", "Kowalski", "Ro
 
 
 async def asked(organizer: HttpClient, method: str, path: str, body: object = None) -> Any:
-    """Return the JSON of an answer that must be a success."""
-    answer = await organizer.ask(method, path, b"" if body is None else json.dumps(body).encode())
-    assert answer.status < 300, answer.body
-    return json.loads(answer.body)
+    """Send a request, assert that it succeeds, and return the decoded response."""
+    response = await organizer.ask(method, path, b"" if body is None else json.dumps(body).encode())
+    assert response.status < 300, response.body
+    return json.loads(response.body)
 
 
 async def event_with(
     organizer: HttpClient, slug: str, people: int, changes: Mapping[str, object] = {}
 ) -> str:
-    """Create an open event with so many people, and return its id. It is free, unless `changes` say more."""
-    described = {
+    """Create an open event with `people` registrations and return its id. Tickets are free by default."""
+    body = {
         "slug": slug,
         "title": slug.title(),
         "time_zone": "UTC",
@@ -32,12 +32,12 @@ async def event_with(
         "categories": [{"key": "std", "pools": ["all"]}],
         **changes,
     }
-    event: str = (await asked(organizer, "POST", "/v1/events", described))["id"]
+    event: str = (await asked(organizer, "POST", "/v1/events", body))["id"]
     await asked(organizer, "POST", f"/v1/events/{event}/open")
     for start in range(0, people, _AT_ONCE):
         lines = "\n".join(map(_row, range(start, min(people, start + _AT_ONCE)))).encode()
-        answer = await organizer.ask("POST", f"/v1/events/{event}/imports", lines, _LINES)
-        assert answer.status < 300, answer.body
+        response = await organizer.ask("POST", f"/v1/events/{event}/imports", lines, _LINES)
+        assert response.status < 300, response.body
     return event
 
 

@@ -1,4 +1,4 @@
-"""Data directories with many registrations, as a platform has them after years: in large and small events."""
+"""Builds data directories with years' worth of registrations, in large and small events."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -17,21 +17,20 @@ _TIMEOUT_S = 300.0
 
 
 def sizes(people: int) -> Iterator[int]:
-    """Yield the sizes of events with so many people: half of them are in large events, the others in small
-    ones."""
+    """Yield event sizes that add up to `people`, with up to half of the people in large events."""
     large = people // (2 * LARGE)
     yield from [LARGE] * large
     for start in range(large * LARGE, people, SMALL):
         yield min(SMALL, people - start)
 
 
-async def fill(directory: Path, people: int, say: Callable[[str], None]) -> None:
-    """Import so many people into a new platform in `directory`, and stop it. One that is full stays as it is.
+async def fill(directory: Path, people: int, log: Callable[[str], None]) -> None:
+    """Import `people` registrations into a new platform in `directory`, unless an earlier run did.
 
-    The notices are held and then dropped, as after a restore, so that there are no mails.
+    The notices are held and then dropped, as after a restore, so that no mails are sent.
     """
-    data, full = directory / "data", directory / "full"
-    if full.exists():
+    data, marker = directory / "data", directory / "full"
+    if marker.exists():
         return
     if data.exists():
         raise PlatformError(f"{directory} was filled only in part; delete it")
@@ -50,11 +49,11 @@ async def fill(directory: Path, people: int, say: Callable[[str], None]) -> None
                 number, size = waiting.pop(0)
                 await event_with(organizer, f"filled-{number}", size)
                 done += size
-                say(f"filling: {done:,} of {people:,} registrations")
+                log(f"filling: {done:,} of {people:,} registrations")
             await organizer.close()
 
         await asyncio.gather(*(work() for _ in range(_AT_ONCE)))
         platform.ask("notice", "release", "--drop", "--organizer", _ORGANIZER)
     finally:
         platform.stop()
-    full.touch()
+    marker.touch()

@@ -1,7 +1,7 @@
-"""What a registration costs on a server with a million others, compared with a new server.
+"""Compares the cost of a registration on a server with a million registrations and on an empty server.
 
-The two take turns. Each turn is over before the server begins to send mails, because a slower turn would
-include more of them. Audit and files are measured afterwards, without load.
+Load runs (turns) alternate between the servers. Each ends before the server begins to send mails, because a
+slower run would include more mails. The audit and file sizes are measured afterwards, without load.
 """
 
 import json
@@ -18,12 +18,12 @@ from benchmarks.throughput import Turn, take_turn, take_turn_beside
 from veltrix.lab.load.platform import LocalPlatform
 
 PEOPLE_MAX = 8_000
-"""People of a turn: fewer than a slow core registers in `notification.rush_delay`."""
+"""The most people per turn: fewer than a slow core registers within `notification.rush_delay`."""
 
 
 @dataclass
 class Kept:
-    """A data directory: its turns, its files, and how long start and audit take."""
+    """The measurements of one server: load runs, file sizes, and the durations of startup and audit."""
 
     name: str
     directory: Path
@@ -75,39 +75,38 @@ class Growth:
 
 async def compare(
     data: Path | None,
-    kept: Path | None,
+    cache_directory: Path | None,
     stored: int,
     connections: int,
     people: int,
     rounds: int,
-    say: Callable[[str], None],
+    log: Callable[[str], None],
 ) -> Growth:
-    """Start both, take turns, then audit both.
+    """Start both servers, load them alternately, then audit them.
 
-    The full server's data is in `kept`, which is filled if it is missing, and stays. Without it the data is
-    temporary.
+    The full server uses `cache_directory`, which is filled if missing and then kept, or else temporary data.
     """
     with ExitStack() as stack:
         fresh, full = (
             Path(stack.enter_context(TemporaryDirectory(prefix="veltrix-bench-", dir=data))) for _ in range(2)
         )
-        growth = Growth(Kept("new", fresh), Kept("full", kept or full))
-        both = growth.new, growth.full
-        await fill(growth.full.directory, stored, say)
+        growth = Growth(Kept("new", fresh), Kept("full", cache_directory or full))
+        results = growth.new, growth.full
+        await fill(growth.full.directory, stored, log)
         with ExitStack() as serving:
-            servers = [serving.enter_context(running(each.directory, each.name)) for each in both]
-            for server, each in zip(servers, both, strict=True):
-                each.start_s = server.started_s
+            servers = [serving.enter_context(running(result.directory, result.name)) for result in results]
+            for server, result in zip(servers, results, strict=True):
+                result.start_s = server.started_s
                 await take_turn(server, min(connections, 100), min(people, 500), 0)
             for number in range(1, rounds + 1):
-                for server, each in zip(servers, both, strict=True):
+                for server, result in zip(servers, results, strict=True):
                     turn = await take_turn_beside(
                         servers, server, connections, min(people, PEOPLE_MAX), number
                     )
-                    each.turns.append(turn)
-                    say(f"{each.name} server, turn {number}: {turn.server_us:.0f} µs a registration")
-        for server, each in zip(servers, both, strict=True):
-            say(f"{each.name} server: audit")
+                    result.turns.append(turn)
+                    log(f"{result.name} server, turn {number}: {turn.server_us:.0f} µs a registration")
+        for server, result in zip(servers, results, strict=True):
+            log(f"{result.name} server: audit")
             assert server.platform is not None
-            each.finish(server.platform)
+            result.finish(server.platform)
     return growth

@@ -1,5 +1,7 @@
-"""Measures invoices: many are written for one event and paid, and a month's archive is made of them while
-somebody registers for another event. The books must then have each invoice once."""
+"""Measures issuing and paying many invoices, and building the monthly archive during registrations.
+
+The archive's totals must include each invoice exactly once.
+"""
 
 import asyncio
 import json
@@ -31,7 +33,7 @@ _numbers = count()
 
 @dataclass
 class Invoiced:
-    """The results: how long each step took, and registrations before the archive and beside it."""
+    """The duration of each step, and registration latencies before and during the archive job."""
 
     invoices: int
     written_s: float
@@ -59,11 +61,11 @@ class Invoiced:
 
 
 async def measure(veltrix: Server, invoices: int) -> Invoiced:
-    """Sell the tickets, and go through the steps."""
+    """Sell the tickets, issue and pay the invoices, and build the archive."""
     assert veltrix.platform is not None
     scopes = ("--scope", "write", "--scope", "admin")
-    made = veltrix.platform.ask("key", "create", "--organizer", "bench", *scopes, "--json")
-    key, target = json.loads(made.stdout)["key"], Target.of(veltrix.url)
+    key_output = veltrix.platform.ask("key", "create", "--organizer", "bench", *scopes, "--json")
+    key, target = json.loads(key_output.stdout)["key"], Target.of(veltrix.url)
     admin, *clients = [HttpClient(target, key, _TIMEOUT_S) for _ in range(1 + _AT_ONCE)]
     await asked(admin, "PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
     event, other = await event_with(admin, "fair", invoices, PRICED), await event_with(admin, "talk", 0)
@@ -72,29 +74,29 @@ async def measure(veltrix: Server, invoices: int) -> Invoiced:
     written_s = await for_all(clients, paths, lambda http, path: asked(http, "POST", f"{path}/invoices", {}))
     price = {"amount_minor": PRICE_MINOR}
     paid_s = await for_all(clients, paths, lambda http, path: asked(http, "POST", f"{path}/payments", price))
-    calm_ms = [await _registered_ms(admin, other) for _ in range(_CALM_REGISTRATIONS)]
-    began_s, beside_ms = time.perf_counter(), list[float]()
+    baseline_ms = [await _registered_ms(admin, other) for _ in range(_CALM_REGISTRATIONS)]
+    began_s, concurrent_ms = time.perf_counter(), list[float]()
     job = await asked(admin, "POST", "/v1/invoice-books", {"month": datetime.now(UTC).strftime("%Y-%m")})
-    while not beside_ms or job["status"] not in ("done", "failed"):
-        beside_ms.append(await _registered_ms(admin, other))
+    while not concurrent_ms or job["status"] not in ("done", "failed"):
+        concurrent_ms.append(await _registered_ms(admin, other))
         job = await asked(admin, "GET", f"/v1/jobs/{job['id']}")
     archive_s = time.perf_counter() - began_s
     for client in (admin, *clients):
         await client.close()
-    invoiced_minor = sum(each["total_minor"] for each in job["taxes"] or ())
+    invoiced_minor = sum(tax["total_minor"] for tax in job["taxes"] or ())
     assert invoiced_minor == invoices * PRICE_MINOR, f"the invoices add up to {invoiced_minor}"
-    return Invoiced(invoices, written_s, paid_s, archive_s, calm_ms, beside_ms)
+    return Invoiced(invoices, written_s, paid_s, archive_s, baseline_ms, concurrent_ms)
 
 
 async def for_all(
-    clients: Sequence[HttpClient], paths: Sequence[str], ask: Callable[[HttpClient, str], Awaitable[object]]
+    clients: Sequence[HttpClient], paths: Sequence[str], send: Callable[[HttpClient, str], Awaitable[object]]
 ) -> float:
-    """Return how many seconds the clients need to ask this for every path."""
-    began_s, left = time.perf_counter(), iter(paths)
+    """Call `send` for every path, spread over the clients, and return the elapsed seconds."""
+    began_s, remaining = time.perf_counter(), iter(paths)
 
     async def work(client: HttpClient) -> None:
-        for path in left:
-            await ask(client, path)
+        for path in remaining:
+            await send(client, path)
 
     await asyncio.gather(*map(work, clients))
     return time.perf_counter() - began_s

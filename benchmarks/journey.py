@@ -1,4 +1,4 @@
-"""What a person in a browser costs all processes of the server, in requests to a bare HTTP server.
+"""Measures the server's CPU time per browser visit, as a multiple of a request to a bare HTTP server.
 
 The bare server is measured before and after each round, because the speed of shared cores varies.
 """
@@ -42,16 +42,16 @@ class Journey:
 
     def rows(self) -> list[tuple[str, str, str]]:
         """Return the table rows: what, value, remark."""
-        assert self.crowd is not None, "it was measured"
-        assert self.crowd.server is not None, "it was measured"
+        assert self.crowd is not None, "the benchmark has not run"
+        assert self.crowd.server is not None, "the benchmark has not run"
         spread = (
             f"{min(self.bare_s) * 1e6:.0f} to {max(self.bare_s) * 1e6:.0f} µs in {len(self.bare_s)} rounds"
         )
         rows = [("a request to the bare server", f"{median(self.bare_s) * 1e6:.0f} µs", spread)]
-        for what, costs_s in self.cpu_s.items():
+        for label, costs_s in self.cpu_s.items():
             multiple = median(cost_s / bare_s for cost_s, bare_s in zip(costs_s, self.bare_s, strict=False))
-            goal = f"; goal: {self.goals[what]} ×" if what in self.goals else ""
-            rows.append((what, f"{multiple:.1f} ×", f"{median(costs_s) * 1e6:,.0f} µs{goal}"))
+            goal = f"; goal: {self.goals[label]} ×" if label in self.goals else ""
+            rows.append((label, f"{multiple:.1f} ×", f"{median(costs_s) * 1e6:,.0f} µs{goal}"))
         crowd, server = self.crowd, self.crowd.server
         at_once = f"{len(crowd.visits):,} browsers at once for {crowd.results[Result.TICKET]:,} tickets"
         return [
@@ -72,9 +72,9 @@ class Journey:
 
 
 async def measure(
-    veltrix: Server, visitors: int, listed: int, crowd: int, rounds: int, say: Callable[[str], None]
+    veltrix: Server, visitors: int, listed: int, crowd: int, rounds: int, log: Callable[[str], None]
 ) -> Journey:
-    """Measure in rounds, after a short one that does not count. Then let the crowd in."""
+    """Measure several rounds after a warm-up, then a rush of `crowd` simultaneous browsers."""
     assert can_measure(), "this system does not tell the CPU time of other processes"
     pages = await _pages(veltrix, listed)
     goals = {_TICKET: 40, _SOLD_OUT: 15, _TOO_LATE: 15} | dict.fromkeys(pages, 5)
@@ -87,24 +87,27 @@ async def measure(
             after_s = 1 / await bare.measure()
             journey.bare_s.append(mean((before_s, after_s)))
             before_s = after_s
-            say(f"round {number}: a ticket takes {journey.cpu_s[_TICKET][-1] / journey.bare_s[-1]:.0f} ×")
+            log(f"round {number}: a ticket takes {journey.cpu_s[_TICKET][-1] / journey.bare_s[-1]:.0f} ×")
     journey.crowd = await _browse(veltrix, crowd, crowd // 5, RELOADS)
     return journey
 
 
 async def _round(journey: Journey, veltrix: Server, visitors: int, pages: dict[str, str]) -> None:
-    """In lockstep everybody has the form before the first order, so all but one of them are too late."""
-    for what, capacity in ((_TICKET, visitors), (_SOLD_OUT, 0), (_TOO_LATE, 1)):
+    """Measure each scenario and page once.
+
+    In lockstep everybody loads the form before the first order, so with capacity 1 all others order too late.
+    """
+    for label, capacity in ((_TICKET, visitors), (_SOLD_OUT, 0), (_TOO_LATE, 1)):
         report = await _browse(veltrix, visitors, capacity, 0.0, in_lockstep=True)
         assert report.server is not None
-        journey.cpu_s[what].append(report.server.cpu_s / visitors)
-        if what == _TICKET:
+        journey.cpu_s[label].append(report.server.cpu_s / visitors)
+        if label == _TICKET:
             for step in (step for step in Step if step in report.traffic):
                 journey.cpu_s[f"  {step}"].append(report.server.steps_cpu_s[step] / visitors)
             journey.first_visit_bytes = sum(report.traffic[step].bytes for step in _BEFORE_ORDER) / visitors
     processes = ProcessTree(veltrix.pid)
-    for what, path in pages.items():
-        journey.cpu_s[what].append(await cpu_s_of_request(processes, veltrix.url + path, visitors))
+    for label, path in pages.items():
+        journey.cpu_s[label].append(await cpu_s_of_request(processes, veltrix.url + path, visitors))
 
 
 async def _browse(

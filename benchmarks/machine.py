@@ -32,7 +32,7 @@ SYNCS = 100
 
 
 def facts() -> list[tuple[str, str]]:
-    """Return names and values for people."""
+    """Return labels and values that describe this machine."""
     memory_gib = psutil.virtual_memory().total / 2**30
     one_minute, *_ = os.getloadavg()
     return [
@@ -48,8 +48,8 @@ def facts() -> list[tuple[str, str]]:
 
 
 def _pace() -> float:
-    with core() as measured:
-        return measured.posts_per_s()
+    with core() as bare_server:
+        return bare_server.posts_per_s()
 
 
 def _fsync() -> str:
@@ -75,7 +75,7 @@ def _processor() -> str:
 
 
 GOALS_CORE: Final = 33_000
-"""POSTs a second."""
+"""The speed of the core on which the goals were set, in POSTs per second."""
 CONNECTIONS: Final = 64
 SECONDS: Final = 1.0
 _BODY: Final = b'{"contact":{"name":"A","email":"a@example.org"},"seats":[{"category":"std"}]}'
@@ -107,14 +107,14 @@ class Core:
         return run_on_fast_loop(self.measure())
 
     async def measure(self) -> float:
-        """Do the same on the current loop."""
+        """Measure `posts_per_s` on the running event loop."""
         loop = asyncio.get_running_loop()
         clients = [
             (await loop.create_connection(_Client, "127.0.0.1", self._port))[1] for _ in range(CONNECTIONS)
         ]
         for client in clients:
             client.ask()
-        await asyncio.sleep(SECONDS / 10)  # the first ones find cold caches
+        await asyncio.sleep(SECONDS / 10)  # warm up the caches
         before, began_s = sum(client.answered for client in clients), self._cpu_s()
         await asyncio.sleep(SECONDS)
         answered, spent_s = sum(client.answered for client in clients) - before, self._cpu_s() - began_s
@@ -128,9 +128,9 @@ class Core:
 
 
 class _Client(asyncio.Protocol):
-    """Sends the next request as soon as it has its answer."""
+    """A client that sends the next request as soon as it receives a response."""
 
-    transport: Any  # uvloop's are none of asyncio's
+    transport: Any  # uvloop's transports do not subclass asyncio's
 
     def __init__(self) -> None:
         self.answered = 0
@@ -139,7 +139,6 @@ class _Client(asyncio.Protocol):
         self.transport = transport
 
     def ask(self) -> None:
-        """Send one POST."""
         self.transport.write(_POST)
 
     def data_received(self, data: bytes) -> None:

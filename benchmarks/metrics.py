@@ -1,4 +1,4 @@
-"""Reads Prometheus metrics pages, and what a histogram gained between two of them."""
+"""Parses Prometheus metrics pages and computes the difference between two readings of a histogram."""
 
 import re
 from bisect import bisect_left
@@ -21,7 +21,7 @@ class Histogram:
     count: float
 
     def since(self, before: "Histogram") -> "Histogram":
-        """Return what was added since."""
+        """Return the observations added since `before`."""
         counts = tuple(now - then for now, then in zip(self.counts, before.counts, strict=True))
         return Histogram(self.bounds, counts, self.total_s - before.total_s, self.count - before.count)
 
@@ -34,14 +34,14 @@ class Histogram:
         """Return a quantile, interpolated within its bucket as in PromQL."""
         if not self.count:
             return float("nan")
-        wanted = share * self.count
-        index = bisect_left(self.counts, wanted)
+        rank = share * self.count
+        index = bisect_left(self.counts, rank)
         if index >= len(self.bounds) - 1:
             return self.bounds[-2]
         low = self.bounds[index - 1] if index else 0.0
         below = self.counts[index - 1] if index else 0.0
         inside = self.counts[index] - below
-        return low + (self.bounds[index] - low) * ((wanted - below) / inside if inside else 1.0)
+        return low + (self.bounds[index] - low) * ((rank - below) / inside if inside else 1.0)
 
 
 class Page:
@@ -52,13 +52,13 @@ class Page:
 
     def total(self, name: str) -> float:
         """Return the sum of all series of that name."""
-        return sum(value for known, _, value in self.samples if known == name)
+        return sum(value for sample_name, _, value in self.samples if sample_name == name)
 
     def histogram(self, name: str) -> Histogram:
         """Return all series of that name as one histogram."""
         buckets: dict[float, float] = {}
-        for known, labels, value in self.samples:
-            bound = _LE.search(labels) if known == f"{name}_bucket" else None
+        for sample_name, labels, value in self.samples:
+            bound = _LE.search(labels) if sample_name == f"{name}_bucket" else None
             if bound:
                 upper = float(bound[1].replace("+Inf", "inf"))
                 buckets[upper] = buckets.get(upper, 0.0) + value
@@ -68,12 +68,11 @@ class Page:
 
 
 def look_now(url: str) -> Page:
-    """Return the current page, for callers that cannot await."""
-    with urlopen(f"{url}/metrics", timeout=30) as answer:
-        return Page(answer.read().decode())
+    """Fetch the server's metrics synchronously."""
+    with urlopen(f"{url}/metrics", timeout=30) as response:
+        return Page(response.read().decode())
 
 
 async def look(http: HttpClient) -> Page:
-    """Return the current page."""
-    answer = await http.ask("GET", "/metrics")
-    return Page(answer.body.decode())
+    response = await http.ask("GET", "/metrics")
+    return Page(response.body.decode())

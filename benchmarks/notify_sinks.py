@@ -31,14 +31,13 @@ class SmtpSink(asyncio.Protocol):
     """Accepts MAIL, RCPT and DATA, as one group or separately, and every message."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Greet."""
-        self._write = transport.write  # type: ignore[attr-defined]  # uvloop's is one in all but its class
+        self._write = transport.write  # type: ignore[attr-defined]  # uvloop's transport is duck-typed
         self._tail = b""
         self._in_message = False
         self._write(_GREETING)
 
     def data_received(self, data: bytes) -> None:
-        """Look only for the ends of messages."""
+        """Reply to SMTP commands, and discard message data up to its terminator."""
         if self._in_message:
             if not data.endswith(_END) and not (self._tail + data[:5]).endswith(_END):
                 self._tail = data[-4:]
@@ -60,7 +59,6 @@ class HttpSink(asyncio.Protocol):
     """Answers 200 to every POST, after ten seconds if the path begins with /slow10."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin."""
         self._transport = transport
         self._seen = b""
 
@@ -72,8 +70,8 @@ class HttpSink(asyncio.Protocol):
             if end < 0:
                 return
             head = self._seen[:end].lower()
-            at = head.find(b"content-length:")
-            length = int(head[at + 15 :].split(b"\r\n", 1)[0]) if at >= 0 else 0
+            header_index = head.find(b"content-length:")
+            length = int(head[header_index + 15 :].split(b"\r\n", 1)[0]) if header_index >= 0 else 0
             if len(self._seen) < end + 4 + length:
                 return
             slow = _SLOW.match(head)
@@ -106,7 +104,7 @@ class Sink:
     process: psutil.Process
 
     def cpu_s(self) -> float:
-        """Return its CPU time so far."""
+        """Return the receiver's CPU time so far."""
         times = self.process.cpu_times()
         return float(times.user + times.system)
 

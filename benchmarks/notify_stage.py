@@ -43,14 +43,13 @@ LOOPBACK = ("127.0.0.0/8",)
 
 
 class Accepted(NoMetrics):
-    """Signals when this many notices were accepted. Polling the store would distort the measurement."""
+    """Sets `all` once the expected notices are accepted. Polling the store would distort the measurement."""
 
-    def __init__(self, wanted: int) -> None:
-        self._left = wanted
+    def __init__(self, expected: int) -> None:
+        self._left = expected
         self.all = asyncio.Event()
 
     def delivered(self, seconds: float) -> None:
-        """One more."""
         self._left -= 1
         if not self._left:
             self.all.set()
@@ -114,7 +113,7 @@ def spec(people: int) -> EventSpec:
 
 @asynccontextmanager
 async def stage(directory: Path, people: int) -> AsyncIterator[Stage]:
-    """Prepare an event with that many confirmed registrations of one seat, decided and published."""
+    """Prepare an event with that many confirmed one-ticket registrations, decided and published."""
     await asyncio.to_thread(directory.mkdir, parents=True, exist_ok=True)
     async with AsyncExitStack() as stack:
         ledger = await SqliteLedger.open(directory / "ledger.db")
@@ -126,9 +125,9 @@ async def stage(directory: Path, people: int) -> AsyncIterator[Stage]:
         notification_settings = SqlNotificationSettings(await OutreachFile.open(directory / "outreach.db"))
         stack.push_async_callback(notification_settings.close)
         facts = await _decided(ledger, vault, people)
-        built_in_texts().load()  # once in a process, before the first fact: it is no part of a notice's way
+        built_in_texts().load()  # a one-time startup cost, which must not be measured
         gc.collect()
-        gc.freeze()  # what was made here is not there in a real process, and not the sender's to look through
+        gc.freeze()  # a real process would not spend garbage collection time on these setup objects
         yield Stage(ledger, vault, notices, notification_settings, directory, facts)
 
 
@@ -157,10 +156,10 @@ async def _decided(ledger: SqliteLedger, vault: SqliteVault, people: int) -> lis
         for number in range(start, min(start + _BATCH, people)):
             identity, (key_id, key) = command_id(["register", str(number)]), keys[number]
             email = f"person{number}@example.org"
-            box = encrypt_person(
+            payload = encrypt_person(
                 Person(f"Person {number}", email), key, b"n" * 12, event, identity, key_id, 1
             )
-            bodies.append((identity, Register(hashes.person(email), box, ("std",), 1)))
+            bodies.append((identity, Register(hashes.person(email), payload, ("std",), 1)))
         await decide(bodies, Actor.REGISTRANT)
     await ledger.relayed(0, TERM, facts[-1].seq)
     return facts

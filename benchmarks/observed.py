@@ -29,7 +29,7 @@ ROOT = Path(__file__).parents[1]
 
 @dataclass(frozen=True)
 class Cost:
-    """The turns of both."""
+    """The load runs with observability off and on, and the number of recorded spans."""
 
     off: list[Turn]
     on: list[Turn]
@@ -39,19 +39,19 @@ class Cost:
     def ratio(self) -> float:
         """Return the median of the ratios of neighbouring turns."""
         pairs = zip(self.on, self.off, strict=True)
-        return median(seen.rate_per_s / unseen.rate_per_s for seen, unseen in pairs)
+        return median(on.rate_per_s / off.rate_per_s for on, off in pairs)
 
     def rows(self) -> list[tuple[str, str, str]]:
-        """For the table: what, value, remark."""
-        shown = []
+        """Return the table rows: what, value, remark."""
+        rows = []
         for name, turns in (("nothing observed", self.off), ("everything observed", self.on)):
             rates = sorted(turn.rate_per_s for turn in turns)
             cpu_us = median(turn.server_us for turn in turns)
             spread = f"{rates[0]:,.0f} to {rates[-1]:,.0f}; CPU {cpu_us:.0f} µs server a request"
-            shown.append((f"registrations, {name}", f"{median(rates):,.0f}/s", spread))
+            rows.append((f"registrations, {name}", f"{median(rates):,.0f}/s", spread))
         cpu = median(turn.server_us for turn in self.on) / median(turn.server_us for turn in self.off)
         return [
-            *shown,
+            *rows,
             ("ratio of throughput", f"{self.ratio:.3f}", f"goal: at least {GOAL}"),
             ("ratio of the server's CPU time a request", f"{cpu:.3f}", ""),
             ("spans recorded meanwhile", f"{self.spans:,.0f}", "at the shipped tracing.sample_ratio"),
@@ -63,17 +63,16 @@ def collector() -> Iterator[str]:
     """Run a collector that discards spans; yields its URL."""
 
     class Handler(BaseHTTPRequestHandler):
-        """POST."""
+        """Accepts and discards every POST."""
 
         def do_POST(self) -> None:
-            """Accepts."""
             self.rfile.read(int(self.headers["content-length"]))
             self.send_response(200)
             self.send_header("content-length", "0")
             self.end_headers()
 
         def log_message(self, *_: Any) -> None:
-            """Says nothing."""
+            """Suppress the access log."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=server.serve_forever, daemon=True)
@@ -87,7 +86,7 @@ def collector() -> Iterator[str]:
 
 @contextmanager
 def scraped(url: str) -> Iterator[None]:
-    """Read its metrics as Prometheus does."""
+    """Scrape the server's metrics periodically in a thread, as Prometheus does."""
     ended = threading.Event()
 
     def scrape() -> None:
@@ -104,27 +103,27 @@ def scraped(url: str) -> Iterator[None]:
 
 
 async def compare(
-    directory: Path | None, connections: int, people: int, rounds: int, say: Callable[[str], None]
+    directory: Path | None, connections: int, people: int, rounds: int, log: Callable[[str], None]
 ) -> Cost:
-    """Take turns, after a short first turn of each that does not count. The order changes each time."""
+    """Load both servers alternately after a warm-up, reversing their order in each round."""
     with ExitStack() as stack:
         off = stack.enter_context(_started(directory, "unobserved", UNOBSERVED, {}))
-        seen = {
+        environment = {
             "VELTRIX_TRACING_ENDPOINT": stack.enter_context(collector()),
             "VELTRIX_LOGGING_FORMAT": "json",
         }
-        on = stack.enter_context(_started(directory, "observed", (), seen))
+        on = stack.enter_context(_started(directory, "observed", (), environment))
         stack.enter_context(scraped(on.url))
         turns: dict[str, list[Turn]] = {off.name: [], on.name: []}
         for server in (off, on):
             await take_turn(server, min(connections, 100), min(people, 500), 0)
         for number in range(1, rounds + 1):
             for server in (off, on) if number % 2 else (on, off):
-                for each in (off, on):  # what the other one still has to tell costs this one its CPU
-                    await until_told(each)
+                for other in (off, on):  # pending notices would take CPU from the measured server
+                    await until_told(other)
                 turn = await take_turn(server, connections, people, number)
                 turns[server.name].append(turn)
-                say(f"{server.name}, turn {number}: {turn.rate_per_s:,.0f}/s")
+                log(f"{server.name}, turn {number}: {turn.rate_per_s:,.0f}/s")
         spans = look_now(on.url).total("veltrix_spans_total")
     return Cost(turns[off.name], turns[on.name], spans)
 

@@ -1,7 +1,7 @@
-"""The big on-sale: very many browsers for few tickets, behind nginx with the shipped configuration.
+"""Measures a large on-sale: very many browsers for few tickets, behind nginx with the shipped configuration.
 
-The browsers are a `veltrix load` of their own, so that their work does not delay the requests that this
-process makes meanwhile: for the console, at a door, and for another event.
+Meanwhile this process sends probe requests: to the console, for a check-in and for another event. The
+browsers run in a separate `veltrix load` process, so that they do not delay the probes.
 """
 
 import asyncio
@@ -49,7 +49,10 @@ Probe = Callable[[], Awaitable[object]]
 
 @dataclass
 class OnSale:
-    """`load` is the report of `veltrix load`. `probes` has when each began and how long it took, by name."""
+    """The results of the on-sale.
+
+    `load` is the report of `veltrix load`. `probes` holds the start time and duration of each probe, by name.
+    """
 
     within_s: float
     load: dict[str, Any] = field(default_factory=dict)
@@ -108,16 +111,16 @@ async def measure(
     assert can_measure(), "this system does not tell the CPU time of other processes"
     sale, port = OnSale(within_s), _free_port()
     proxy_url = f"http://127.0.0.1:{port}"
-    behind = {
+    proxy_settings = {
         "VELTRIX_HTTP_PUBLIC_URL": proxy_url,
         "VELTRIX_HTTP_TRUSTED_PROXIES": "127.0.0.1/32",
         **settings,
     }
     async with AsyncExitStack() as stack:
-        veltrix = stack.enter_context(servers.veltrix(directory, settings=behind))
+        veltrix = stack.enter_context(servers.veltrix(directory, settings=proxy_settings))
         nginx_pid = await stack.enter_async_context(_nginx(directory, port, urlsplit(veltrix.url).netloc))
         probes = await _probes(stack, veltrix, proxy_url)
-        for probe in probes.values():  # the first one compiles templates
+        for probe in probes.values():  # the first request compiles templates
             await probe()
         trees = {"veltrix": ProcessTree(veltrix.pid), "nginx": ProcessTree(nginx_pid)}
         reached, cpu_s = _requests(veltrix), {name: tree.cpu_s() for name, tree in trees.items()}
@@ -165,7 +168,7 @@ def _requests(veltrix: Server) -> Counter[str]:
 
 
 async def _probes(stack: AsyncExitStack, veltrix: Server, proxy_url: str) -> dict[str, Probe]:
-    """Return what others do meanwhile, all through the proxy."""
+    """Return the probes by name. All of them go through the proxy."""
     proxied, organizer = replace(veltrix, url=proxy_url), veltrix.http()
     event = await event_with(organizer, "other", 500)
     exported = await organizer.ask("GET", f"/v1/events/{event}/export?by=seat")

@@ -1,4 +1,4 @@
-"""Throughput over the number of HTTP processes, from none up to one for each core."""
+"""Measures throughput by the number of HTTP processes, from none up to one per core."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -12,7 +12,7 @@ from benchmarks.throughput import Turn, take_turn, take_turn_beside
 
 @dataclass(frozen=True)
 class Scaling:
-    """The turns of each server, by its number of HTTP processes."""
+    """The load runs of each server, by its number of HTTP processes."""
 
     turns: dict[int, list[Turn]]
 
@@ -21,7 +21,9 @@ class Scaling:
         rows = []
         for count, turns in self.turns.items():
             rates = [turn.rate_per_s for turn in turns]
-            ratio = median(rate / none.rate_per_s for rate, none in zip(rates, self.turns[0], strict=True))
+            ratio = median(
+                rate / baseline.rate_per_s for rate, baseline in zip(rates, self.turns[0], strict=True)
+            )
             server_us, generator_us = (
                 median(getattr(turn, name) for turn in turns) for name in ("server_us", "generator_us")
             )
@@ -45,9 +47,9 @@ async def compare(
     connections: int,
     people: int,
     rounds: int,
-    say: Callable[[str], None],
+    log: Callable[[str], None],
 ) -> Scaling:
-    """Take turns, after a short first turn of each that does not count."""
+    """Start a server for each process count, and load the servers alternately after a warm-up."""
     with ExitStack() as stack:
         servers = {
             count: stack.enter_context(
@@ -62,5 +64,5 @@ async def compare(
             for count, server in servers.items():
                 turn = await take_turn_beside(servers.values(), server, connections, people, number)
                 scaling.turns[count].append(turn)
-                say(f"{server.name}, turn {number}: {turn.rate_per_s:,.0f}/s")
+                log(f"{server.name}, turn {number}: {turn.rate_per_s:,.0f}/s")
     return scaling

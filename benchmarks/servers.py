@@ -30,9 +30,11 @@ _NOTICES_TIMEOUT_S = 300.0
 
 @dataclass(frozen=True)
 class Server:
-    """A running server. The ceiling has no `key`, and its `url` is that of its only event.
+    """A running server.
 
-    `started_s` is how long it took until `/readyz` answered with success.
+    The baseline (`benchmarks.ceiling`) has no `key`, and its `url` is its only event's.
+
+    `started_s` is how long it took until `/readyz` succeeded.
     """
 
     name: str
@@ -44,21 +46,21 @@ class Server:
 
     @property
     def processes(self) -> list[psutil.Process]:
-        """Return its processes: those for HTTP and notices are children of the one that decides."""
-        first = psutil.Process(self.pid)
-        return [first, *first.children(recursive=True)]
+        """Return the deciding process and its children, which serve HTTP and send notices."""
+        parent = psutil.Process(self.pid)
+        return [parent, *parent.children(recursive=True)]
 
     def cpu_s(self) -> float:
         """Return the CPU time of all its processes, in user and kernel mode."""
         times = [process.cpu_times() for process in self.processes]
-        return float(sum(each.user + each.system for each in times))
+        return float(sum(used.user + used.system for used in times))
 
     def written_bytes(self) -> int:
-        """Return what all its processes have sent to the disk so far."""
+        """Return the bytes that the server's processes have written to disk."""
         return sum(int(process.io_counters().write_bytes) for process in self.processes)
 
     def cpu_by_thread_s(self) -> Mapping[str, float]:
-        """Return the CPU time of each thread, by the names of its process and its own."""
+        """Return the CPU time of each thread, by process role and thread name."""
         times: defaultdict[str, float] = defaultdict(float)
         for process in self.processes:
             role = DECIDING if process.pid == self.pid else _ROLES.get(_module(process), "other processes")
@@ -79,7 +81,7 @@ class Server:
         return str(json.loads(self.platform.ask(*command).stdout)["url"])
 
     def http(self) -> HttpClient:
-        """Somebody who can ask it things."""
+        """Return a new API client for this server."""
         return HttpClient(Target.of(self.url), self.key)
 
 
@@ -100,7 +102,7 @@ def _thread_name(process: int, thread: int) -> str:
 
 @contextmanager
 def ceiling() -> Iterator[Server]:
-    """Run the handler that only parses and answers."""
+    """Run the baseline server, which only parses requests and responds."""
     process = subprocess.Popen(
         [sys.executable, "-m", "benchmarks.ceiling"], cwd=ROOT, stdout=subprocess.PIPE, text=True
     )
@@ -154,15 +156,15 @@ def running(
 
 
 async def until_told(server: Server) -> int:
-    """Wait until no notice is open; return how many were sent."""
+    """Wait until no notice is pending, and return how many were sent."""
     http = server.http()
     try:
         async with asyncio.timeout(_NOTICES_TIMEOUT_S):
             before = -1
             while True:
                 counts = await notice_counts(http)
-                still = sum(counts.get(status, 0) for status in ("pending", "attempting", "unknown"))
-                if not still and counts.get("accepted", 0) == before:
+                unsent = sum(counts.get(status, 0) for status in ("pending", "attempting", "unknown"))
+                if not unsent and counts.get("accepted", 0) == before:
                     return before
                 before = counts.get("accepted", 0)
                 await asyncio.sleep(0.3)

@@ -61,12 +61,11 @@ class Load:
 
 
 class _Timed(PlannedWorkload):
-    """The clients, with their time measured."""
+    """A workload that records its CPU time, simulated time and command count in `load`."""
 
     load = Load()
 
     async def run(self, seconds: float) -> None:
-        """Run the clients and measure it."""
         before = self._decided()
         began_s, began_at_s = time.process_time(), self.cluster.loop.time()
         await super().run(seconds)
@@ -91,24 +90,24 @@ def measure(console: Console, core: machine.Core, seeds: range, seconds: float) 
         "seed", "simulated s", "CPU s", "ratio", "under load", "commands/s", "POSTs/s", box=SIMPLE_HEAD
     )
     simulated_s = cpu_s = posts = 0.0
-    whole = Load()
+    total = Load()
     rates: list[float] = []
     for seed in seeds:
         posts_per_s = core.posts_per_s()
         began_s = time.process_time()
-        found = explore.run(seed, seconds)
+        result = explore.run(seed, seconds)
         spent_s, load = time.process_time() - began_s, _Timed.load
-        simulated_s, cpu_s = simulated_s + found.simulated_s, cpu_s + spent_s
-        whole = Load(
-            whole.cpu_s + load.cpu_s, whole.simulated_s + load.simulated_s, whole.commands + load.commands
+        simulated_s, cpu_s = simulated_s + result.simulated_s, cpu_s + spent_s
+        total = Load(
+            total.cpu_s + load.cpu_s, total.simulated_s + load.simulated_s, total.commands + load.commands
         )
         posts += posts_per_s * load.cpu_s
         rates.append(load.commands / load.simulated_s)
         table.add_row(
-            f"{seed}" + ("" if found.passed else " FAILED"),
-            f"{found.simulated_s:,.1f}",
+            f"{seed}" + ("" if result.passed else " FAILED"),
+            f"{result.simulated_s:,.1f}",
             f"{spent_s:.2f}",
-            _ratio(found.simulated_s, spent_s),
+            _ratio(result.simulated_s, spent_s),
             _ratio(load.simulated_s, load.cpu_s),
             f"{rates[-1]:.1f}",
             f"{posts_per_s:,.0f}",
@@ -119,45 +118,46 @@ def measure(console: Console, core: machine.Core, seeds: range, seconds: float) 
         f"{simulated_s:,.1f}",
         f"{cpu_s:.2f}",
         _ratio(simulated_s, cpu_s),
-        _ratio(whole.simulated_s, whole.cpu_s),
-        f"{whole.commands / whole.simulated_s:.1f}",
-        f"{posts / whole.cpu_s:,.0f}",
+        _ratio(total.simulated_s, total.cpu_s),
+        f"{total.commands / total.simulated_s:.1f}",
+        f"{posts / total.cpu_s:,.0f}",
     )
     console.print(table)
     console.print(
         f"commands a simulated second: from {min(rates):.1f}, median {median(rates):.1f}",
         soft_wrap=True,
     )
-    outside_s = (cpu_s - whole.cpu_s) / len(seeds)
+    outside_s = (cpu_s - total.cpu_s) / len(seeds)
     console.print(
         f"a seed costs {outside_s:.2f} CPU s beside its load: services that start, healing, checks, audit",
         soft_wrap=True,
     )
-    there = _ratio(whole.simulated_s, posts / machine.GOALS_CORE)
+    normalized_ratio = _ratio(total.simulated_s, posts / machine.GOALS_CORE)
     console.print(
         f"goal: {GOAL:.0f} : 1 at {COMMANDS_GOAL:.0f} commands a simulated second, faults on, on a core that "
-        f"answers {machine.GOALS_CORE:,} bare POSTs a second; there, by this core's pace meanwhile: {there}",
+        f"answers {machine.GOALS_CORE:,} bare POSTs a second; there, by this core's pace meanwhile: "
+        f"{normalized_ratio}",
         soft_wrap=True,
     )
 
 
 def show_parts(console: Console, seed: int, seconds: float) -> None:
-    """Where the time of one run goes, by a profiler that slows all parts alike."""
+    """Profile one run and print each component's share of the CPU time."""
     profile = cProfile.Profile(time.process_time)
     profile.enable()
     explore.run(seed, seconds)
     profile.disable()
-    own: Counter[str] = Counter()
+    cpu_by_part: Counter[str] = Counter()
     entries: dict[tuple[str, int, str], Any] = pstats.Stats(profile).stats  # type: ignore[attr-defined]  # no stub has it
     for (path, _, _), (_, _, spent_s, _, callers) in entries.items():
         if path != "~":
-            own[_part(path)] += spent_s
+            cpu_by_part[_part(path)] += spent_s
             continue
-        for (caller, _, _), (_, _, there_s, _) in callers.items():  # a built-in counts to who called it
-            own[_part(caller)] += there_s
+        for (caller, _, _), (_, _, caller_s, _) in callers.items():  # attribute built-ins to their callers
+            cpu_by_part[_part(caller)] += caller_s
     table = Table("part", "share", box=SIMPLE_HEAD)
-    for part, spent_s in own.most_common():
-        table.add_row(part, f"{spent_s / sum(own.values()):.0%}")
+    for part, spent_s in cpu_by_part.most_common():
+        table.add_row(part, f"{spent_s / sum(cpu_by_part.values()):.0%}")
     console.print(table)
 
 
@@ -166,7 +166,6 @@ def _part(path: str) -> str:
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=10)
     parser.add_argument("--seconds", type=float, default=60.0)
@@ -177,7 +176,7 @@ def main() -> None:
     for name, value in machine.facts():
         console.print(f"{name}: {value}", highlight=False, soft_wrap=True)
     vars(explore)["PlannedWorkload"] = _Timed
-    explore.run(0, 1.0)  # what is made once a process is made now
+    explore.run(0, 1.0)  # warm up, to exclude one-time initialization
     with machine.core() as core:
         measure(console, core, range(1, 1 + seeds), seconds)
     show_parts(console, 1, seconds)

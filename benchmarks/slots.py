@@ -1,4 +1,7 @@
-"""A parents' evening: all families ask at once for three of 720 appointments, and wait for taken ones."""
+"""Measures time slot booking: all families request three of a parents' evening's 720 slots at once.
+
+Requests for slots that are taken go on the waitlist.
+"""
 
 from __future__ import annotations
 
@@ -33,52 +36,55 @@ _EVENING = {
 
 @dataclass(frozen=True)
 class Evening:
-    """When the last family had its answer, and how many slots were given."""
+    """The time until the last family had a response, and the number of booked slots."""
 
     families: int
     last_s: float
     given: int
 
     def rows(self) -> list[tuple[str, str, str]]:
-        """The rows of the report."""
+        """Return the table rows: what, value, remark."""
         note = f"{self.given} of {TEACHERS * TIMES} slots given, each once; goal: 5 s for 1,000"
         return [(f"{self.families:,} families book slots at once", f"{self.last_s:.1f} s", note)]
 
 
 async def measure(server: Server, families: int) -> Evening:
-    """Each family has a connection of its own."""
-    organizer, dice = server.http(), random.Random(1)
+    """Send all families' bookings concurrently, each on its own connection."""
+    organizer, rng = server.http(), random.Random(1)
     path = f"/v1/events/{(await asked(organizer, 'POST', '/v1/events', _EVENING))['id']}"
     await asked(organizer, "POST", f"{path}/open")
     await organizer.close()
-    wishes = [
+    requested = [
         [
             f"t{teacher}/{turn + 1}"
             for teacher, turn in zip(
-                dice.sample(range(TEACHERS), WISHES), dice.sample(range(TIMES), WISHES), strict=True
+                rng.sample(range(TEACHERS), WISHES), rng.sample(range(TIMES), WISHES), strict=True
             )
         ]
         for _ in range(families)
     ]
     began_s = time.perf_counter()
-    answers = await asyncio.gather(
-        *(_book(server, path, number, slots) for number, slots in enumerate(wishes))
+    bookings = await asyncio.gather(
+        *(_book(server, path, number, slots) for number, slots in enumerate(requested))
     )
-    last_s, given = time.perf_counter() - began_s, sorted(slot for slots in answers for slot in slots)
-    assert given == sorted({slot for slots in wishes for slot in slots}), "each wanted slot is given once"
-    return Evening(families, last_s, len(given))
+    last_s, booked = time.perf_counter() - began_s, sorted(slot for slots in bookings for slot in slots)
+    assert booked == sorted({slot for slots in requested for slot in slots}), "each wanted slot is given once"
+    return Evening(families, last_s, len(booked))
 
 
 async def _book(server: Server, path: str, number: int, slots: list[str]) -> list[str]:
     client = HttpClient(Target.of(server.url))
-    seat = {"category": "family", "timed_addons": [{"category": "talk", "slot": slot} for slot in slots]}
-    body = {"contact": {"name": f"Family {number}", "email": f"family{number}@example.org"}, "seats": [seat]}
+    ticket = {"category": "family", "timed_addons": [{"category": "talk", "slot": slot} for slot in slots]}
+    body = {
+        "contact": {"name": f"Family {number}", "email": f"family{number}@example.org"},
+        "seats": [ticket],
+    }
     headers = {"Idempotency-Key": secrets.token_hex(16), "Prefer": "wait=30"}
-    answer = await client.ask("POST", f"{path}/registrations", json.dumps(body).encode(), headers)
+    response = await client.ask("POST", f"{path}/registrations", json.dumps(body).encode(), headers)
     await client.close()
-    assert answer.status == 201, answer.body
+    assert response.status == 201, response.body
     return [
-        seat["slot"]
-        for seat in json.loads(answer.body)["registration"]["seats"][1:]
-        if seat["status"] == "active"
+        ticket["slot"]
+        for ticket in json.loads(response.body)["registration"]["seats"][1:]
+        if ticket["status"] == "active"
     ]

@@ -26,24 +26,24 @@ _STATUS = rb"HTTP/1\.1 (\d+)"
 _HELD = re.compile(rb"^veltrix_http_held_requests (\S+)$", re.MULTILINE)
 _RECEIPTS = 1_000
 _UNEVEN = 0.8
-"""Processes do not take equally many connections, so this share of what they can is planned."""
+"""The share of each connection limit to plan for, since connections spread unevenly over processes."""
 
 
 def settings_for(clients: int) -> dict[str, str]:
-    """Settings for so many waiting clients: the shipped ones where they suffice."""
+    """Return the setting overrides that this number of waiting clients needs."""
     settings = {}
     if clients > limits.STREAM_CLIENTS_MAX * _UNEVEN:
-        most = str(round(clients / _UNEVEN))
-        settings = {"VELTRIX_HTTP_STREAMS_MAX": most, "VELTRIX_HTTP_HELD_REQUESTS_MAX": most}
-    of_one = int(connections_of(raise_file_limit()) * _UNEVEN)
-    if clients > of_one:
-        settings["VELTRIX_HTTP_PROCESSES"] = str(-(-clients // of_one))
+        limit = str(round(clients / _UNEVEN))
+        settings = {"VELTRIX_HTTP_STREAMS_MAX": limit, "VELTRIX_HTTP_HELD_REQUESTS_MAX": limit}
+    per_process = int(connections_of(raise_file_limit()) * _UNEVEN)
+    if clients > per_process:
+        settings["VELTRIX_HTTP_PROCESSES"] = str(-(-clients // per_process))
     return settings
 
 
 @dataclass(frozen=True)
 class Memory:
-    """What waiting clients take: for each, and with the platform itself, in all its processes."""
+    """The server's memory per waiting client, and in total."""
 
     clients: int
     kib_per_client: float
@@ -51,7 +51,7 @@ class Memory:
 
     @classmethod
     def since(cls, veltrix: Server, before_bytes: int, clients: int) -> "Memory":
-        """What was added since then."""
+        """Measure the memory growth since the reading `before_bytes`."""
         now_bytes = veltrix.memory_bytes()
         return cls(clients, (now_bytes - before_bytes) / clients / 1024, now_bytes / 1024**2)
 
@@ -63,7 +63,7 @@ class Memory:
 
 @dataclass(frozen=True)
 class Streaming:
-    """Memory, and the times from each change's answer until half and all clients had it."""
+    """Memory use, and the time until each change reached half and all of the clients."""
 
     memory: Memory
     half_s: list[float]
@@ -81,7 +81,7 @@ class Streaming:
 
 @dataclass(frozen=True)
 class Holding:
-    """Memory, and how long after the first one the last request was answered."""
+    """Memory use, and the time between the first and the last response."""
 
     memory: Memory
     answered_s: float
@@ -110,9 +110,9 @@ async def measure(veltrix: Server, clients: int, changes: int) -> Streaming:
         memory = Memory.since(veltrix, before_bytes, clients)
         offset, half_s, all_s = max(first.numbers), [], []
         for number in range(changes):
-            heard = await listeners.begin(Round(_OFFSET, offset + 1))
+            round_task = await listeners.begin(Round(_OFFSET, offset + 1))
             answered_s = await _change(veltrix, event, number)
-            latest = await heard
+            latest = await round_task
             assert not latest.numbers[LOST], f"{latest.numbers[LOST]} streams ended"
             offset = max(latest.numbers)
             half_s.append(max(0.0, latest.times_s[clients // 2] - answered_s))
@@ -125,19 +125,19 @@ async def hold(veltrix: Server, clients: int, wait_s: int) -> Holding:
     await until_told(veltrix)
     target, before_bytes = Target.of(veltrix.url), veltrix.memory_bytes()
     async with crowd(target, clients) as people:
-        greeting = request_bytes(target, "GET", "/livez", {})
-        connected = await people.ask(Round(_STATUS, payloads=[greeting], patient=True))
+        liveness_request = request_bytes(target, "GET", "/livez", {})
+        connected = await people.ask(Round(_STATUS, payloads=[liveness_request], patient=True))
         assert connected.numbers == {200: clients}, f"answers when connecting: {connected.numbers}"
-        answers = await people.begin(Round(_STATUS, payloads=_questions(veltrix, target, wait_s)))
-        await _until_held(veltrix, clients, answers)
+        responses = await people.begin(Round(_STATUS, payloads=_questions(veltrix, target, wait_s)))
+        await _until_held(veltrix, clients, responses)
         memory = Memory.since(veltrix, before_bytes, clients)
-        answered = await answers
+        answered = await responses
         assert answered.numbers == {202: clients}, f"answers: {answered.numbers}"
     return Holding(memory, answered.times_s[-1] - answered.times_s[0])
 
 
 def _questions(veltrix: Server, target: Target, wait_s: int) -> list[bytes]:
-    """Requests for the decisions of commands whose append had an unknown outcome."""
+    """Return requests for the decisions of commands whose append had an unknown outcome."""
     assert veltrix.platform is not None, "the ceiling decides nothing"
     links = Links(Signer(derive(read_master_key(veltrix.platform.data / "master.key"), "links")), "")
     paths = (
@@ -146,22 +146,22 @@ def _questions(veltrix: Server, target: Target, wait_s: int) -> list[bytes]:
     return [request_bytes(target, "GET", path, {"Prefer": f"wait={wait_s}"}) for path in paths]
 
 
-async def _until_held(veltrix: Server, clients: int, answers: asyncio.Task[Heard]) -> None:
-    """Return once so many requests wait."""
+async def _until_held(veltrix: Server, clients: int, responses: asyncio.Task[Heard]) -> None:
+    """Wait until the server holds `clients` requests."""
     http = veltrix.http()
     try:
         while True:
-            found = _HELD.search((await http.ask("GET", "/metrics")).body)
-            if found is not None and float(found[1]) >= clients:
+            match = _HELD.search((await http.ask("GET", "/metrics")).body)
+            if match is not None and float(match[1]) >= clients:
                 return
-            assert not answers.done(), "the first ones were answered before the last one waited"
+            assert not responses.done(), "the first ones were answered before the last one waited"
             await asyncio.sleep(0.5)
     finally:
         await http.close()
 
 
 async def _change(veltrix: Server, event: str, number: int) -> float:
-    """Register one person; return when the answer arrived."""
+    """Register one person, and return the time at which the response arrived."""
     report = await execute(_registrations(veltrix, 1, number + 1, event))
     (attempt,) = report.history.attempts
     assert attempt.answer is not None, attempt.detail

@@ -1,5 +1,6 @@
 """Measures registrations for one popular event: throughput compared with the ceiling, and processing latency.
 
+The ceiling is a baseline server that only parses requests and responds (`benchmarks.ceiling`).
 The machine also runs the load generator and perhaps other programs. So the servers take turns, and only
 medians and ratios of the same run count. Latency is read from the server's histogram during an open loop,
 which does not slow down for a slow server.
@@ -20,7 +21,7 @@ from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 from veltrix.lab.load.report import LoadReport
 
 SHOWN_US = 1.0
-"""Threads that take less of a registration are not listed."""
+"""Threads that use less CPU time per registration than this are not listed."""
 
 
 @dataclass(frozen=True)
@@ -55,18 +56,18 @@ class Comparison:
     others: Mapping[str, list[Turn]]
 
     def ratio(self, turns: list[Turn]) -> float:
-        """Return the median of the ratios of these turns' rates to those of the ceiling beside them."""
+        """Return the median ratio of these turns' rates to the ceiling's rates in the same rounds."""
         pairs = zip(turns, self.ceiling, strict=True)
-        return median(ours.rate_per_s / theirs.rate_per_s for ours, theirs in pairs)
+        return median(turn.rate_per_s / baseline.rate_per_s for turn, baseline in pairs)
 
     def rows(self) -> list[tuple[str, str, str]]:
-        """For the table: what, value, remark."""
-        at = f"at {self.connections:,} connections"
+        """Return the table rows: what, value, remark."""
+        label = f"at {self.connections:,} connections"
         rates = [median(turn.rate_per_s for turn in turns) for turns in (self.ceiling, self.veltrix)]
         after = [median(turn.all_after_s for turn in turns) for turns in (self.ceiling, self.veltrix)]
         rows = [
-            (f"ceiling {at}", f"{rates[0]:,.0f}/s", _spread(self.ceiling)),
-            (f"registrations {at}", f"{rates[1]:,.0f}/s", _spread(self.veltrix)),
+            (f"ceiling {label}", f"{rates[0]:,.0f}/s", _spread(self.ceiling)),
+            (f"registrations {label}", f"{rates[1]:,.0f}/s", _spread(self.veltrix)),
             ("ratio", f"{self.ratio(self.veltrix):.2f}", "goal: at least 0.5"),
         ]
         if self.connections == self.people:
@@ -84,7 +85,7 @@ class Comparison:
         return rows
 
     def _costs(self, name: str, turns: list[Turn]) -> Iterator[tuple[str, str, str]]:
-        """CPU time by process and thread, beside that of the ceiling for a request, and what was written."""
+        """Yield rows for the CPU time by process and thread, and for the bytes written to disk."""
         yield f"{name}: CPU", *self._cpu([turn.server_us for turn in turns])
         yield f"· {DECIDING} in all", *self._cpu([turn.deciding_us for turn in turns])
         for thread in sorted({thread for turn in turns for thread in turn.threads_us}):
@@ -94,14 +95,14 @@ class Comparison:
         yield "· written to disk", f"{median(turn.server_kb for turn in turns):.1f} KB", ""
 
     def _cpu(self, spent_us: list[float]) -> tuple[str, str]:
-        """The median of a CPU time of each turn, and of its ratios to the ceiling's."""
+        """Format the median CPU time and its median ratio to the ceiling's."""
         pairs = zip(spent_us, self.ceiling, strict=True)
-        ratios = [ours_us / theirs.server_us for ours_us, theirs in pairs if theirs.server_us]
+        ratios = [turn_us / baseline.server_us for turn_us, baseline in pairs if baseline.server_us]
         times = f"{median(ratios):.1f} × the ceiling's for a request" if ratios else ""
         return f"{median(spent_us):.0f} µs", times
 
     def _compared(self, name: str, other: list[Turn]) -> Iterator[tuple[str, str, str]]:
-        """The same of another version, and how this one compares to it."""
+        """Yield the rows of another version, and the ratios of this version to it."""
         yield f"{name}: registrations", f"{median(turn.rate_per_s for turn in other):,.0f}/s", _spread(other)
         yield f"{name}: ratio", f"{self.ratio(other):.2f}", ""
         yield from self._costs(name, other)
@@ -111,7 +112,7 @@ class Comparison:
             ("CPU", attrgetter("server_us")),
             ("written to disk", attrgetter("server_kb")),
         ):
-            ratios = sorted(value(ours) / value(theirs) for ours, theirs in pairs if value(theirs))
+            ratios = sorted(value(turn) / value(baseline) for turn, baseline in pairs if value(baseline))
             if ratios:
                 spread = f"{ratios[0]:.2f} to {ratios[-1]:.2f}"
                 yield f"this version / {name}: {what}", f"{median(ratios):.2f}", spread
@@ -120,7 +121,8 @@ class Comparison:
 def _spread(turns: list[Turn]) -> str:
     rates = sorted(turn.rate_per_s for turn in turns)
     server, generator = (
-        median(values) for values in zip(*((t.server_us, t.generator_us) for t in turns), strict=True)
+        median(values)
+        for values in zip(*((turn.server_us, turn.generator_us) for turn in turns), strict=True)
     )
     p50, p99 = median(turn.p50_ms for turn in turns), median(turn.p99_ms for turn in turns)
     return (
@@ -135,10 +137,10 @@ async def compare(
     connections: int,
     people: int,
     rounds: int,
-    say: Callable[[str], None],
+    log: Callable[[str], None],
     others: Sequence[Server] = (),
 ) -> Comparison:
-    """Take turns, after a short first turn of each that does not count."""
+    """Load the servers alternately, after a warm-up."""
     comparison = Comparison(connections, people, [], [], {other.name: [] for other in others})
     servers = [(ceiling, comparison.ceiling), (veltrix, comparison.veltrix)]
     servers += [(other, comparison.others[other.name]) for other in others]
@@ -148,7 +150,7 @@ async def compare(
         for server, turns in servers:
             turn = await take_turn_beside([veltrix, *others], server, connections, people, number)
             turns.append(turn)
-            say(f"{server.name} at {connections:,} connections, turn {number}: {turn.rate_per_s:,.0f}/s")
+            log(f"{server.name} at {connections:,} connections, turn {number}: {turn.rate_per_s:,.0f}/s")
     return comparison
 
 
@@ -161,7 +163,7 @@ async def take_turn_beside(
 
 
 async def take_turn(server: Server, connections: int, people: int, seed: int) -> Turn:
-    """Run a closed loop with one seat for each person and all checks."""
+    """Run a closed loop with one ticket per person and all checks."""
     if server.key is not None:
         await until_told(server)
     options = LoadOptions(
@@ -181,7 +183,7 @@ async def take_turn(server: Server, connections: int, people: int, seed: int) ->
     report = await execute(options, progress)
     figures = report.figures
     latency = figures.total.latency
-    assert latency is not None, "nobody was answered"
+    assert latency is not None, "no request got a response"
     return Turn(
         rate_per_s=figures.registering_rate_per_s,
         all_after_s=figures.registering_s,
@@ -197,7 +199,7 @@ async def take_turn(server: Server, connections: int, people: int, seed: int) ->
 
 
 class Meanwhile:
-    """Measures the server's CPU time, written bytes and notices while the load's clock runs."""
+    """A progress listener that measures CPU time, written bytes and notices while people register."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
@@ -208,7 +210,7 @@ class Meanwhile:
         self.notices = 0
 
     def phase(self, name: str, total: int) -> None:
-        """Note the values when the clock starts and stops."""
+        """Read the counters when the registering phase starts and ends."""
         del total
         sign = -1 if name == "registering" else 1 if self._running else 0
         self._running = name == "registering"
@@ -220,7 +222,7 @@ class Meanwhile:
             self.notices += sign * self._recorded()
 
     def reached(self, done: int) -> None:
-        """Ignore it."""
+        """Ignore progress updates."""
 
     def _recorded(self) -> int:
         if self._server.key is None:
@@ -242,14 +244,14 @@ class Processing:
     report: LoadReport
 
     def rows(self) -> list[tuple[str, str, str]]:
-        """For the table: what, value, remark."""
-        seen, lateness = self.report.figures.total.latency, self.report.figures.lateness
-        assert seen is not None, "nobody was answered"
-        assert lateness is not None, "an open loop"
-        at = f"at {self.rate_per_s:,.0f}/s over {self.connections:,} open connections"
+        """Return the table rows: what, value, remark."""
+        latency, lateness = self.report.figures.total.latency, self.report.figures.lateness
+        assert latency is not None, "no request got a response"
+        assert lateness is not None, "an open loop always reports lateness"
+        label = f"at {self.rate_per_s:,.0f}/s over {self.connections:,} open connections"
         return [
             (
-                f"{self.name}: processing {at}",
+                f"{self.name}: processing {label}",
                 f"mean {self.decisions.mean_s * 1e3:.1f} ms",
                 "goal: mean at most 3 ms",
             ),
@@ -257,8 +259,8 @@ class Processing:
             ("", f"p99 {self.decisions.quantile_s(0.99) * 1e3:.1f} ms", "goal: at most 50 ms"),
             (
                 "the client saw, from the intended start",
-                f"mean {seen.mean_ms:.1f} ms",
-                f"p50 {seen.p50_ms:.1f}, p99 {seen.p99_ms:.1f}, max {seen.max_ms:.0f} ms",
+                f"mean {latency.mean_ms:.1f} ms",
+                f"p50 {latency.p50_ms:.1f}, p99 {latency.p99_ms:.1f}, max {latency.max_ms:.0f} ms",
             ),
             ("left late (> 10 ms)", f"{lateness.share:.2%}", str(self.report.verdict)),
         ]

@@ -18,17 +18,17 @@ QUIET = (
 )  # fmt: skip
 
 
-def _nothing(self: Any, *told: Any) -> None:
+def _nothing(self: Any, *args: Any) -> None:
     """Do nothing."""
 
 
-async def _never(self: Any, *asked: Any) -> None:
+async def _never(self: Any, *args: Any) -> None:
     """Do nothing until cancelled."""
     await asyncio.Event().wait()
 
 
 def main() -> None:
-    """Run a command of `veltrix` this way."""
+    """Disable observability, then run the `veltrix` command line."""
     for name in QUIET:
         setattr(Metrics, name, _nothing)
     setattr(Checker, "run", _never)  # noqa: B010 - a method, and mypy keeps methods from being assigned

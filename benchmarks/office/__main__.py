@@ -17,7 +17,7 @@ _TIMEOUT_S = 300.0
 
 
 async def measure(server: servers.Server, orders: int) -> dict[str, float]:
-    """Return the milliseconds for each kind of request, after a first one. No PDF is drawn twice."""
+    """Return the CPU milliseconds of each kind of request, after a warm-up. No PDF is rendered twice."""
     assert server.platform is not None
     scopes = ("--scope", "write", "--scope", "admin")
     key = json.loads(server.platform.ask("key", "create", "--organizer", "bench", *scopes, "--json").stdout)
@@ -47,7 +47,7 @@ async def measure(server: servers.Server, orders: int) -> dict[str, float]:
 
 
 async def _addresses(admin: HttpClient, event: str, number: int) -> dict[str, str]:
-    """Place an order with an invoice, and return what to request."""
+    """Place an order with an invoice, and return the paths to measure, by label."""
     contact = {"name": f"Buyer {number}", "email": f"buyer{number}@example.org"}
     body = {"contact": contact, "seats": [{"category": "std"}]}
     order = await asked(admin, "POST", f"/v1/events/{event}/registrations", body)
@@ -63,7 +63,7 @@ async def _addresses(admin: HttpClient, event: str, number: int) -> dict[str, st
 
 
 def _cpu_s(server: servers.Server) -> float:
-    """Includes the workers that have ended."""
+    """Return the server's CPU time, including workers that have exited."""
     times = [process.cpu_times() for process in server.processes]
     return float(sum(used.user + used.system + used.children_user + used.children_system for used in times))
 
@@ -72,9 +72,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--orders", type=int, default=15_000)
     parser.add_argument("--checkout", type=Path, help="measure the version in this directory")
-    chosen = parser.parse_args()
-    with servers.veltrix(checkout=chosen.checkout) as server:
-        for name, cpu_ms in asyncio.run(measure(server, chosen.orders)).items():
+    args = parser.parse_args()
+    with servers.veltrix(checkout=args.checkout) as server:
+        for name, cpu_ms in asyncio.run(measure(server, args.orders)).items():
             print(f"{name}: {cpu_ms:.0f} ms of CPU")
 
 

@@ -44,7 +44,7 @@ _SEATS_PER_ORDER = sum(seats * share for seats, share in enumerate(Mix().party_w
 
 @dataclass(frozen=True)
 class Case:
-    """A situation. `seats` are those of each event."""
+    """A sale scenario. `seats` is the capacity of each event."""
 
     name: str
     people: int
@@ -114,7 +114,7 @@ class Trial:
         )
 
     def predict(self) -> Prediction:
-        """Return what the current model says."""
+        """Return the current model's prediction for this trial."""
         case = self.case
         payments = {Payment.FREE: inputs.Payment.FREE, Payment.ONLINE: inputs.Payment.ONLINE}
         situation = inputs.Situation(
@@ -141,7 +141,7 @@ def evaluate(trials: Sequence[Trial]) -> Iterator[str]:
     for trial in trials:
         prediction, measured_s = trial.predict(), trial.measured_s
         time_s = max(
-            filter(None, (prediction.all_answered_s, prediction.paid_s)), key=lambda each: each.likely
+            filter(None, (prediction.all_answered_s, prediction.paid_s)), key=lambda estimate: estimate.likely
         )
         ratios.append(measured_s / time_s.likely)
         inside += time_s.low <= measured_s <= time_s.high
@@ -175,7 +175,7 @@ class _Stopwatch:
 
 
 async def measure(file: Path, scale: float) -> None:
-    """Calibrate before each set, because the speed of shared cores varies. Saves after each trial."""
+    """Run all cases, saving after each. Calibrate before each set, since the speed of shared cores varies."""
     trials, cores = [], len(os.sched_getaffinity(0))
     with ExitStack() as stack:
         by_processes = {
@@ -252,20 +252,19 @@ def _take_half_a_core() -> None:
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.plan", description=__doc__)
     parser.add_argument("file", type=Path, metavar="FILE", help="the measurements, as JSON")
     parser.add_argument("--saved", action="store_true", help="read FILE instead of measuring")
     parser.add_argument("--quick", action="store_true", help="small and short: shows that it works")
-    chosen = parser.parse_args()
-    if not chosen.saved:
+    args = parser.parse_args()
+    if not args.saved:
         raise_file_limit()
-        chosen.file.parent.mkdir(parents=True, exist_ok=True)
-        run_on_fast_loop(measure(chosen.file, _QUICK if chosen.quick else 1))
-    trials = msgspec.json.decode(chosen.file.read_bytes(), type=list[Trial])
+        args.file.parent.mkdir(parents=True, exist_ok=True)
+        run_on_fast_loop(measure(args.file, _QUICK if args.quick else 1))
+    trials = msgspec.json.decode(args.file.read_bytes(), type=list[Trial])
     for title, is_held_out in (("Fitting", False), ("Held-out", True)):
-        if some := [trial for trial in trials if trial.is_held_out is is_held_out]:
-            print(f"\n{title} situations\n", *evaluate(some), sep="\n")
+        if selected := [trial for trial in trials if trial.is_held_out is is_held_out]:
+            print(f"\n{title} situations\n", *evaluate(selected), sep="\n")
 
 
 if __name__ == "__main__":

@@ -1,1 +1,1 @@
-"""Whole sales, with the services around Veltrix."""
+"""Benchmarks of complete sales: with online payment, and with reserved seats."""

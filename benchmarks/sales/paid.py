@@ -33,7 +33,7 @@ PROVIDERS: Mapping[str, tuple[Any, str, int]] = {
     "stripe-test": (StripeDouble, "rk_test_1", 25),
     "mollie": (MollieDouble, "live_1", 32),
 }
-"""The double, its key, and the requests that it accepts each second."""
+"""The test double, API key and rate limit (requests per second) of each provider."""
 _PER_ENDPOINT = 25
 _PAYING_S = 2.0
 _WARMING = 5
@@ -78,9 +78,9 @@ class Comparison:
     def rows(self) -> list[tuple[str, str, str]]:
         """Return the table rows: what, value, remark."""
         return [
-            (f"{version}: {what}", f"{median(figures[what] for figures in rounds):.1f}", "")
+            (f"{version}: {label}", f"{median(figures[label] for figures in rounds):.1f}", "")
             for version, rounds in self.rounds.items()
-            for what in rounds[0]
+            for label in rounds[0]
         ]
 
 
@@ -119,7 +119,7 @@ class _PayingBrowser(Browser):
         return page
 
 
-async def compare(sale: Sale, against: Sequence[Path], rounds: int, say: Callable[[str], None]) -> Comparison:
+async def compare(sale: Sale, against: Sequence[Path], rounds: int, log: Callable[[str], None]) -> Comparison:
     """Run the sale on this version and the others in turn, each time on a new server."""
     raise_file_limit()
     comparison = Comparison({})
@@ -127,7 +127,7 @@ async def compare(sale: Sale, against: Sequence[Path], rounds: int, say: Callabl
         for checkout in (None, *against):
             version = checkout.name if checkout else "paid sale"
             comparison.rounds.setdefault(version, []).append(await _measure(sale, checkout))
-            say(f"{version}, round {number}: {sale.buyers:,} buyers have their ticket")
+            log(f"{version}, round {number}: {sale.buyers:,} buyers have their ticket")
     return comparison
 
 

@@ -1,4 +1,4 @@
-"""What reserved seats cost: a crowd of browsers buys a whole hall, and the same tickets without seats."""
+"""Measures the cost of reserved seating: browsers buy a whole hall, with and without assigned seats."""
 
 import json
 from collections import defaultdict
@@ -23,7 +23,7 @@ _WISHES = tuple(f"Stalls/1/{number}" for number in range(17, 21))
 
 @dataclass
 class SeatedSales:
-    """The server's CPU time for each browser, and the share of parties apart, by variant and round."""
+    """The server's CPU time per browser and the share of parties seated apart, by variant and round."""
 
     cpu_s: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
     apart: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
@@ -40,8 +40,8 @@ class SeatedSales:
         return rows
 
 
-async def measure(veltrix: Server, people: int, rounds: int, say: Callable[[str], None]) -> SeatedSales:
-    """The variants take turns, after a short round that does not count."""
+async def measure(veltrix: Server, people: int, rounds: int, log: Callable[[str], None]) -> SeatedSales:
+    """Run the variants alternately, after a warm-up round."""
     sales = SeatedSales()
     for number in range(rounds + 1):
         for index, variant in enumerate((_PLAIN, _BEST, _SAME)):
@@ -51,7 +51,7 @@ async def measure(veltrix: Server, people: int, rounds: int, say: Callable[[str]
             if number:
                 sales.cpu_s[variant].append(cpu_s)
                 sales.apart[variant].append(apart)
-                say(f"round {number}, {variant}: {cpu_s * 1e6:,.0f} µs, {apart:.1%} apart")
+                log(f"round {number}, {variant}: {cpu_s * 1e6:,.0f} µs, {apart:.1%} apart")
     return sales
 
 
@@ -80,8 +80,8 @@ async def _sell(veltrix: Server, slug: str, variant: str, people: int) -> tuple[
         return report.server.cpu_s / people, 0.0
     decisions = (json.loads(visit.decision) for visit in report.visits if visit.decision)
     orders = [decision["registration"] for decision in decisions if "registration" in decision]
-    parties = [[seat["spot"] for seat in order["seats"]] for order in orders]
-    spots, hall = {spot for party in parties for spot in party}, parse_hall(plan)
-    assert len(spots & hall.spots.keys()) == sum(map(len, parties)), "each ticket has its own seat"
+    parties = [[ticket["spot"] for ticket in order["seats"]] for order in orders]
+    seats, hall = {seat for party in parties for seat in party}, parse_hall(plan)
+    assert len(seats & hall.spots.keys()) == sum(map(len, parties)), "each ticket has its own seat"
     apart = mean(len(hall.groups(party)) > 1 for party in parties if len(party) > 1)
     return report.server.cpu_s / people, apart

@@ -1,4 +1,4 @@
-"""Veltrix takes registrations for events and tells people what happened to them."""
+"""Veltrix: event registration and ticketing."""
 
 from typing import Any
 
@@ -6,10 +6,10 @@ __version__: str
 
 
 def __getattr__(name: str) -> Any:
-    """`__version__`, read from the installed package when it is asked for: that takes 60 ms."""
+    """Look up `__version__` lazily, because reading the package metadata takes 60 ms."""
     if name != "__version__":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from importlib.metadata import version
 
-    globals()[name] = found = version("veltrix")
-    return found
+    globals()[name] = installed_version = version("veltrix")
+    return installed_version

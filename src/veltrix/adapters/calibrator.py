@@ -1,4 +1,4 @@
-"""Measures this machine by running `veltrix plan`, which lowers its own priority and gives up in a rush."""
+"""Calibrates the capacity planner by running `veltrix plan`, which has low priority and aborts under load."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _STOP_S: Final = 20.0
 
 
 class CommandCalibrator:
-    """`program` is the command `veltrix`, and `environment` tells it about the installation."""
+    """Calibrates in a subprocess. `program` is the `veltrix` command, and `environment` configures it."""
 
     def __init__(self, program: Sequence[str], environment: Mapping[str, str]) -> None:
         self._program = program
@@ -38,12 +38,12 @@ class CommandCalibrator:
             if process.returncode is None:
                 await _stop(process)
         if process.returncode:
-            said = " ".join(errors.decode(errors="replace").split())[-_ERROR_MAX_CHARS:]
-            raise PortError(f"veltrix plan ended with exit code {process.returncode}: {said}")
+            stderr_tail = " ".join(errors.decode(errors="replace").split())[-_ERROR_MAX_CHARS:]
+            raise PortError(f"veltrix plan ended with exit code {process.returncode}: {stderr_tail}")
 
 
 async def _stop(process: asyncio.subprocess.Process) -> None:
-    """Give it time to stop the platform that it measures, and to remove its data."""
+    """Terminate the process, giving it time to stop its platform and remove its data before a kill."""
     with suppress(ProcessLookupError):
         process.terminate()
         try:

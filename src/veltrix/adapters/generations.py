@@ -15,7 +15,7 @@ from veltrix.ports.log import Appended, Log, LogIdentity, LogRecord, Record
 
 
 def renumbered(log: Log) -> Log:
-    """The log with the offsets of its generation. The first generation needs no change."""
+    """Wrap the log so that it uses the offsets of its generation. The first generation needs no wrapper."""
     return LaterLog(log, first_offset(log.identity.generation)) if log.identity.generation else log
 
 
@@ -39,15 +39,17 @@ class LaterLog:
             raise Mismatch(
                 f"the log begins at offset {self.base}; {offset} was in an earlier log, which is gone"
             )
-        found = await self.log.read(partition, offset - self.base, max_records, wait_s)
+        records = await self.log.read(partition, offset - self.base, max_records, wait_s)
         return [
-            LogRecord(each.offset + self.base, each.append_ms, each.value, each.trace, each.reply_to)
-            for each in found
+            LogRecord(
+                record.offset + self.base, record.append_ms, record.value, record.trace, record.reply_to
+            )
+            for record in records
         ]
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        first, following = await self.log.bounds(partition)
-        return first + self.base, following + self.base
+        first, end = await self.log.bounds(partition)
+        return first + self.base, end + self.base
 
     async def close(self) -> None:
         await self.log.close()

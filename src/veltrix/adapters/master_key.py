@@ -41,19 +41,19 @@ def create_master_key(path: Path, key: bytes = b"") -> bytes:
     Returns the key that the file has, because another process may have created it at the same time.
     """
     key = key or os.urandom(_SIZE)
-    new = path.with_name(f".{path.name}.{os.getpid()}")
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        with os.fdopen(os.open(new, os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o600), "wb") as file:
+        with os.fdopen(os.open(temporary, os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o600), "wb") as file:
             file.write(key)
             file.flush()
             os.fsync(file.fileno())
-        _publish(new, path)
+        _publish(temporary, path)
     except OSError as error:
         raise Unavailable(f"{path} cannot be written: {error.strerror}") from error
     finally:
         with suppress(OSError):
-            new.unlink()
+            temporary.unlink()
     return read_master_key(path)
 
 
@@ -78,15 +78,15 @@ def set_aside(path: Path) -> Path:
     return path.rename(unused)
 
 
-def _publish(new: Path, path: Path) -> None:
-    """Give the file its name, unless another file has it."""
+def _publish(temporary: Path, path: Path) -> None:
+    """Give the temporary file its final name durably, unless `path` already exists."""
     try:
-        os.link(new, path)
+        os.link(temporary, path)
     except FileExistsError:
         return
     except OSError:  # a file system without links
         if not path.exists():
-            new.replace(path)
+            temporary.replace(path)
     descriptor = os.open(path.parent, os.O_RDONLY)
     try:
         os.fsync(descriptor)

@@ -20,13 +20,13 @@ _LEEWAY_S: Final = 60
 _SCOPE: Final = "openid email profile"
 _KINDS: Final = ("RS", "PS", "ES")
 _ALGORITHMS: Final = [f"{kind}{bits}" for kind in _KINDS for bits in (256, 384, 512)]
-"""Signatures by a key that only the provider has."""
+"""The accepted algorithms: only asymmetric ones, whose signing key only the provider has."""
 _TENANT: Final = "{tenantid}"
-"""Microsoft Entra's addresses for accounts of many companies name their issuer with this in it."""
+"""The placeholder in the issuer that Microsoft Entra's multi-tenant endpoints report."""
 
 
 class OpenIdProvider:
-    """The provider at `issuer`. Its addresses and keys are read when needed, and kept for an hour."""
+    """The provider at `issuer`. Its discovery document and keys are fetched lazily and cached for an hour."""
 
     def __init__(
         self,
@@ -38,7 +38,7 @@ class OpenIdProvider:
         tls: ssl.SSLContext | None = None,
         route: Route = DIRECT,
     ) -> None:
-        """`tls` trusts other certificate authorities than the usual ones."""
+        """Create the provider. Pass `tls` to trust other certificate authorities than the default ones."""
         self.name = name
         self._tls = tls or default_tls()
         self._route = route
@@ -51,11 +51,11 @@ class OpenIdProvider:
         self._read_s = float("-inf")
 
     async def address(self, request: Request) -> str:
-        """The URL where the browser signs in."""
-        described = await self._description()
+        """Return the authorization URL, at which the browser signs in."""
+        metadata = await self._description()
         async with self._client(request) as client:
             url, _ = client.create_authorization_url(
-                described["authorization_endpoint"],
+                metadata["authorization_endpoint"],
                 state=request.state,
                 nonce=request.nonce,
                 code_verifier=request.verifier,
@@ -63,12 +63,12 @@ class OpenIdProvider:
         return str(url)
 
     async def identity(self, request: Request, code: str) -> Identity:
-        """Whose account the code stands for. The token must be signed for us, and for this request."""
-        described = await self._description()
+        """Exchange the code for the user's identity. The ID token must match this client and request."""
+        metadata = await self._description()
         try:
             async with self._client(request) as client:
                 token = await client.fetch_token(
-                    described["token_endpoint"], code=code, code_verifier=request.verifier
+                    metadata["token_endpoint"], code=code, code_verifier=request.verifier
                 )
         except httpx2.HTTPError as error:
             raise Unavailable(f"{self._issuer} does not answer: {type(error).__name__}") from error
@@ -76,14 +76,14 @@ class OpenIdProvider:
             raise Rejected(f"{self._issuer} refused the code: {error}") from error
         claims = await self._claims(token, request.nonce)
         name = claims.get("email") or claims.get("name") or claims["sub"]
-        issuer = described["issuer"]
+        issuer = metadata["issuer"]
         return Identity(claims["iss"] if _TENANT in issuer else issuer, str(claims["sub"]), str(name))
 
     async def close(self) -> None:
-        """Nothing is kept open."""
+        """Do nothing, since no connection is kept open."""
 
     async def _claims(self, token: dict[str, Any], nonce: str) -> dict[str, Any]:
-        """What the ID token says, if it is valid."""
+        """Validate the ID token and return its claims. On failure, refetch the keys and retry once."""
         from authlib.oidc.core import CodeIDToken
         from joserfc import jwt
         from joserfc.errors import JoseError
@@ -94,13 +94,13 @@ class OpenIdProvider:
             if keys_are_new or not self._keys:
                 self._keys = await self._get(self._described["jwks_uri"])
             try:
-                opened = jwt.decode(
+                decoded = jwt.decode(
                     str(token.get("id_token", "")), KeySet(_known_keys(self._keys)), algorithms=_ALGORITHMS
                 )
-                exact = {"iss": _issuer_of(issuer, opened.claims), "aud": self._client_id}
-                options = {name: {"essential": True, "value": value} for name, value in exact.items()}
+                required = {"iss": _issuer_of(issuer, decoded.claims), "aud": self._client_id}
+                options = {name: {"essential": True, "value": value} for name, value in required.items()}
                 params = {"nonce": nonce, "client_id": self._client_id, "access_token": token["access_token"]}
-                claims = CodeIDToken(opened.claims, opened.header, options, params)
+                claims = CodeIDToken(decoded.claims, decoded.header, options, params)
                 claims.validate(self._clock.now_ms() // 1000, _LEEWAY_S)
             except (JoseError, ValueError, KeyError, TypeError) as error:
                 if keys_are_new:
@@ -110,47 +110,47 @@ class OpenIdProvider:
         raise AssertionError("the second attempt returns or raises")
 
     async def _description(self) -> dict[str, Any]:
-        """The provider's addresses (OpenID Connect Discovery)."""
+        """Return the provider's OpenID Connect Discovery document, from the cache if it is fresh."""
         now_s = self._clock.monotonic_s()
         if now_s >= self._read_s + _FRESH_S:
-            described = await self._get(f"{self._issuer}/.well-known/openid-configuration")
-            missing = {"issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"} - described.keys()
+            metadata = await self._get(f"{self._issuer}/.well-known/openid-configuration")
+            missing = {"issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"} - metadata.keys()
             if missing:
                 raise Rejected(
                     f"{self._issuer} is no provider: its description lacks {', '.join(sorted(missing))}"
                 )
-            if not self._is_named(str(described["issuer"]).rstrip("/")):
+            if not self._is_named(str(metadata["issuer"]).rstrip("/")):
                 raise Rejected(
-                    f"the provider at {self._issuer} calls itself {described['issuer']}; if that is "
+                    f"the provider at {self._issuer} calls itself {metadata['issuer']}; if that is "
                     "the one you mean, set openid.issuer to it"
                 )
-            self._described, self._keys, self._read_s = described, {}, now_s
+            self._described, self._keys, self._read_s = metadata, {}, now_s
         return self._described
 
-    def _is_named(self, named: str) -> bool:
-        """Whether the provider names itself as it was configured."""
-        before, tenant, after = named.partition(_TENANT)
+    def _is_named(self, issuer: str) -> bool:
+        """Return whether the issuer that the provider reports is the configured one."""
+        before, tenant, after = issuer.partition(_TENANT)
         kinds = ("common", "organizations", "consumers") if tenant else ("",)
         return self._issuer in [f"{before}{kind}{after}" for kind in kinds]
 
     async def _get(self, url: str) -> dict[str, Any]:
         try:
             async with self._route.client(self._tls) as client:
-                answer = await client.get(url)
-            answer.raise_for_status()
-            found = answer.json()
+                response = await client.get(url)
+            response.raise_for_status()
+            document = response.json()
         except (httpx2.HTTPError, ValueError) as error:
             raise Unavailable(f"{self._issuer} does not answer: {type(error).__name__}") from error
-        if not isinstance(found, dict):
+        if not isinstance(document, dict):
             raise Rejected(f"{url} has no JSON object")
-        return found
+        return document
 
     def _client(self, request: Request) -> Any:
-        ways = self._described.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
+        methods = self._described.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
         return AsyncOAuth2Client(
             self._client_id,
             self._secret,
-            token_endpoint_auth_method=_basic if "client_secret_basic" in ways else "client_secret_post",
+            token_endpoint_auth_method=_basic if "client_secret_basic" in methods else "client_secret_post",
             scope=_SCOPE,
             redirect_uri=request.back_url,
             code_challenge_method="S256",
@@ -159,21 +159,20 @@ class OpenIdProvider:
 
 
 def _basic(client: Any, method: str, uri: str, headers: dict[str, str], body: Any) -> Any:
-    """The client's id and secret as providers read them: encoded like a form first (RFC 6749, 2.3.1), which
-    Authlib leaves out."""
+    """Add HTTP Basic credentials, form-encoded first as RFC 6749, 2.3.1 requires. Authlib omits that step."""
     del method
     login = f"{quote_plus(client.client_id)}:{quote_plus(client.client_secret)}".encode()
     headers["Authorization"] = f"Basic {base64.b64encode(login).decode()}"
     return uri, headers, body
 
 
-def _known_keys(described: dict[str, Any]) -> list[Any]:
-    """The provider's keys that we can use. Others are none of our business (RFC 7517, 5)."""
+def _known_keys(jwks: dict[str, Any]) -> list[Any]:
+    """Import the provider's keys, ignoring unsupported ones (RFC 7517, 5)."""
     from joserfc.errors import JoseError
     from joserfc.jwk import import_key
 
     keys = []
-    for key in described["keys"]:
+    for key in jwks["keys"]:
         try:
             keys.append(import_key(key))
         except (JoseError, ValueError, KeyError, TypeError):
@@ -182,5 +181,5 @@ def _known_keys(described: dict[str, Any]) -> list[Any]:
 
 
 def _issuer_of(issuer: str, claims: dict[str, Any]) -> str:
-    """Who must have made a token with these claims."""
+    """Return the issuer that a token with these claims must have."""
     return issuer.replace(_TENANT, str(claims.get("tid", "")))

@@ -67,7 +67,7 @@ class OtlpSpans:
             self._wake.set()
 
     def counted(self) -> tuple[int, int]:
-        """How many spans were (recorded, dropped) since the start."""
+        """Return the numbers of recorded and of dropped spans since the start."""
         return self.recorded, self.dropped
 
     @property
@@ -76,7 +76,7 @@ class OtlpSpans:
         return len(self._queue)
 
     def close(self) -> None:
-        """Send what waits, for a limited time; safe to call twice."""
+        """Send the queued spans within a time limit, and stop the thread. Safe to call twice."""
         self._closing = True
         self._wake.set()
         if self._thread.is_alive():
@@ -120,9 +120,9 @@ def _readable(spans: Iterable[Span], resource: Resource) -> list[ReadableSpan]:
     from opentelemetry.sdk.trace import ReadableSpan
     from opentelemetry.sdk.util.instrumentation import InstrumentationScope
     from opentelemetry.trace import Link, Status, StatusCode
-    from opentelemetry.trace import SpanKind as TheirKind
+    from opentelemetry.trace import SpanKind as OtelKind
 
-    kinds = {kind: TheirKind[kind.name] for kind in SpanKind}
+    kinds = {kind: OtelKind[kind.name] for kind in SpanKind}
     scope = InstrumentationScope(SCOPE)
     return [
         ReadableSpan(

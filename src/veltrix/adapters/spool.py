@@ -33,7 +33,7 @@ _ACCEPTED: Final = Attempt(Sent.ACCEPTED, WRITTEN_TO_FILE)
 
 
 class Spool:
-    """A mail transport that writes files, named by the notice's id, into `directory`, and creates that."""
+    """A mail transport that writes one file per notice into `directory`, creating it if needed."""
 
     def __init__(self, directory: Path, *, sync: bool = False) -> None:
         self._directory = directory
@@ -51,11 +51,11 @@ class Spool:
         return EMAIL
 
     def path(self, notice: str) -> Path:
-        """The path of a notice's file, whether it exists or not."""
+        """Return the path of a notice's file, whether it exists or not."""
         return self._directory / f"{notice}{SUFFIX}"
 
     async def send(self, mail: Mail) -> Attempt:
-        """Write the file. A full disk is `not_sent`."""
+        """Write the mail's file. A full disk gives the outcome `not_sent`."""
         if self._closed:
             return Attempt(Sent.NOT_SENT, "the spool is closed")
         if not _FILE_NAME.fullmatch(mail.notice):
@@ -75,7 +75,7 @@ class Spool:
         for mail, done in self._waiting:
             if mail.notice in forgotten and not done.done():
                 done.set_result(Attempt(Sent.NOT_SENT, "forgotten before it was written"))
-        self._waiting = [each for each in self._waiting if each[0].notice not in forgotten]
+        self._waiting = [item for item in self._waiting if item[0].notice not in forgotten]
         paths = [str(self.path(notice)) for notice in notices if _FILE_NAME.fullmatch(notice)]
         loop = asyncio.get_running_loop()
         try:
@@ -84,7 +84,7 @@ class Spool:
             raise Unavailable(f"mails in the spool cannot be removed: {error.strerror}") from error
 
     async def close(self) -> None:
-        """Finish what is being written."""
+        """Finish the pending writes and stop the thread."""
         self._closed = True
         if self._writing is not None:
             await asyncio.gather(self._writing, return_exceptions=True)

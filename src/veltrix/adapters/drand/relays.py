@@ -1,4 +1,4 @@
-"""Fetches rounds of quicknet over HTTP. Relays are not trusted: only the signature counts."""
+"""Fetches rounds of drand's quicknet chain over HTTP. Relays are untrusted, so each signature is verified."""
 
 from __future__ import annotations
 
@@ -47,25 +47,27 @@ class DrandRelays:
     async def latest_round(self) -> int:
         return (await self._verified("latest")).round
 
-    async def _verified(self, wanted: int | Literal["latest"]) -> _Round:
+    async def _verified(self, requested: int | Literal["latest"]) -> _Round:
         if not self._urls:
             raise Unavailable("no relay of drand is configured: set draws.beacon_urls")
         failures = []
         async with await asyncio.to_thread(self._create_client) as client:
             for url in self._urls:
                 try:
-                    sent = await self._fetch(client, url, wanted)
+                    fetched = await self._fetch(client, url, requested)
                 except Unavailable as error:
                     failures.append(f"{url} {error}")
                     continue
-                claimed = _Round(sent.round if wanted == "latest" else wanted, sent.signature.lower())
+                claimed = _Round(
+                    fetched.round if requested == "latest" else requested, fetched.signature.lower()
+                )
                 if await asyncio.to_thread(self._is_valid, claimed.round, claimed.signature):
                     return claimed
                 failures.append(f"{url} sent a wrong signature")
-        raise Unavailable(f"no relay of drand has round {wanted}: {'; '.join(failures)}")
+        raise Unavailable(f"no relay of drand has round {requested}: {'; '.join(failures)}")
 
     def _create_client(self) -> httpx2.AsyncClient:
-        """Blocks while the library and the certificates are loaded."""
+        """Create the HTTP client. This blocks while the library and the certificates are loaded."""
         self._tls = self._tls or default_tls()
         client = self._route.client(self._tls)
         client.headers["accept-encoding"] = "identity"
@@ -76,14 +78,14 @@ class DrandRelays:
 
         return is_valid_signature(self._public_key, round_number, signature)
 
-    async def _fetch(self, client: httpx2.AsyncClient, url: str, wanted: int | str) -> _Round:
+    async def _fetch(self, client: httpx2.AsyncClient, url: str, requested: int | str) -> _Round:
         import httpx2
 
         body = b""
         try:
             async with (
                 asyncio.timeout(self._timeout_s),  # httpx2 limits only the wait for each chunk
-                client.stream("GET", f"{url}/{QUICKNET.chain_hash}/public/{wanted}") as response,
+                client.stream("GET", f"{url}/{QUICKNET.chain_hash}/public/{requested}") as response,
             ):
                 if response.status_code != 200:
                     raise Unavailable(f"answered {response.status_code}")

@@ -11,12 +11,15 @@ _DOMAIN: Final = b"BLS_SIG_BLS12381G1_XMD:SHA-256_SSWU_RO_NUL_"
 
 
 def message_point(round_number: int) -> G1Point:
-    """The point that the beacon multiplies by its private key to sign this round."""
+    """Return the point that the beacon multiplies by its private key to sign this round."""
     return G1Point.hash_to_curve(sha256(round_number.to_bytes(8, "big")).digest(), _DOMAIN)
 
 
 def is_valid_signature(public_key: str, round_number: int, signature: str) -> bool:
-    """Only one spelling of the signature is valid, because each would give another seed."""
+    """Verify a round's signature.
+
+    Only the canonical encoding is valid, since others would change the seed.
+    """
     try:
         key = G2Point.from_compressed_bytes(bytes.fromhex(public_key))  # checks the subgroup too
         point = G1Point.from_compressed_bytes(bytes.fromhex(signature))

@@ -30,7 +30,7 @@ class Plan:
 def spread(
     me: str, members: Mapping[str, Member], owners: Mapping[int, str], leaving: Collection[int] = ()
 ) -> Plan:
-    """The plan for one member. `owners` has the current owners; `leaving` are its running hand-overs.
+    """Return the plan for member `me`, given the current `owners` and its hand-overs in progress (`leaving`).
 
     Shares differ by one at most; the larger ones go to members that own most, so that little moves. A
     partition goes only to a member that waits for it, first to one below its share. So if a member does not
@@ -49,15 +49,15 @@ def spread(
     for partition in sorted(
         frozenset().union(*(member.wants for member in members.values())) - owners.keys()
     ):
-        able = [name for name, member in members.items() if partition in member.wants]
+        candidates = [name for name, member in members.items() if partition in member.wants]
         chosen = min(
-            able, key=lambda name: (will_own[name] >= share[name], will_own[name], members[name].joined)
+            candidates, key=lambda name: (will_own[name] >= share[name], will_own[name], members[name].joined)
         )
         will_own[chosen] += 1
         if chosen == me:
             take.append(partition)
-    lacking = {name: share[name] - will_own[name] for name in members if share[name] > will_own[name]}
-    give = _surplus(me, members, owners, leaving, owned[me] - len(leaving) - share[me], lacking)
+    deficits = {name: share[name] - will_own[name] for name in members if share[name] > will_own[name]}
+    give = _surplus(me, members, owners, leaving, owned[me] - len(leaving) - share[me], deficits)
     return Plan(tuple(take), tuple(give))
 
 
@@ -74,22 +74,22 @@ def _surplus(
     owners: Mapping[int, str],
     leaving: Collection[int],
     surplus: int,
-    lacking: dict[str, int],
+    deficits: dict[str, int],
 ) -> Iterable[int]:
-    for partition in sorted((p for p, owner in owners.items() if owner == me), reverse=True):
+    for partition in sorted((number for number, owner in owners.items() if owner == me), reverse=True):
         if surplus <= 0:
             return
         if partition in leaving:
             continue
-        taker = next((name for name in lacking if lacking[name] and partition in members[name].wants), None)
+        taker = next((name for name in deficits if deficits[name] and partition in members[name].wants), None)
         if taker is not None:
-            lacking[taker] -= 1
+            deficits[taker] -= 1
             surplus -= 1
             yield partition
 
 
 def show(partitions: Iterable[int]) -> str:
-    """Numbers as ranges, for the key of a member: "0-3,7"."""
+    """Format partition numbers as ranges, such as "0-3,7", for a member's key."""
     runs: list[list[int]] = []
     for number in sorted(partitions):
         if runs and runs[-1][1] == number - 1:
@@ -100,10 +100,10 @@ def show(partitions: Iterable[int]) -> str:
 
 
 def parse(text: str) -> frozenset[int]:
-    """The numbers in a text that `show` wrote; ignores everything else."""
-    found: set[int] = set()
+    """Parse the output of `format_ranges`, ignoring malformed parts."""
+    partitions: set[int] = set()
     for run in text.split(","):
         first, dash, last = run.partition("-")
         if first.isdecimal() and (last.isdecimal() or not dash):
-            found.update(range(int(first), int(last or first) + 1))
-    return frozenset(found)
+            partitions.update(range(int(first), int(last or first) + 1))
+    return frozenset(partitions)

@@ -30,7 +30,7 @@ _HAS_LEADER: Final = ("hasleader", "true")
 
 
 class Caller:
-    """Uses one endpoint while it answers, then the next one. Thread-safe."""
+    """Sends calls to one endpoint until it fails, then moves to the next. Thread-safe."""
 
     def __init__(self, settings: EtcdSettings) -> None:
         if not settings.endpoints:
@@ -56,11 +56,11 @@ class Caller:
         return self._ask(method, request, self._settings.call_timeout_s, repeatable=False)
 
     def stream(self, method: Method[Answer], requests: Iterator[Message]) -> Stream[Answer]:
-        """Start a streaming call at the current endpoint. When it breaks, pass its endpoint to `leave`."""
+        """Start a streaming call at the current endpoint. If it breaks, pass its endpoint to `fail_over`."""
         return self._endpoints[self._at].stream(method, requests, self._metadata())
 
     def leave(self, endpoint: Endpoint) -> None:
-        """Switch to the next endpoint, if this one is still the current one."""
+        """Switch to the next endpoint, if `endpoint` is still the current one."""
         if self._endpoints[self._at] is endpoint:
             self._at = (self._at + 1) % len(self._endpoints)
 
@@ -74,13 +74,13 @@ class Caller:
             endpoint.close()
 
     def _ask(self, method: Method[Answer], request: Message, timeout_s: float, *, repeatable: bool) -> Answer:
-        told = []
+        failures = []
         for _ in self._endpoints:
             endpoint = self._endpoints[self._at]
             try:
-                answer = self._ask_logged_in(endpoint, method, request, timeout_s, repeatable=repeatable)
-            except Silent as silent:
-                told.append(str(silent))
+                response = self._ask_logged_in(endpoint, method, request, timeout_s, repeatable=repeatable)
+            except Silent as error:
+                failures.append(str(error))
                 self.leave(endpoint)
             except BaseException:
                 if not repeatable:
@@ -88,9 +88,9 @@ class Caller:
                 raise
             else:
                 self._answered_s = time.monotonic()
-                return answer
+                return response
         raise Unavailable(
-            f"no etcd endpoint answers ({'; '.join(told)}); "
+            f"no etcd endpoint answers ({'; '.join(failures)}); "
             "check that etcd runs and that etcd.endpoints names it"
         )
 
@@ -123,16 +123,16 @@ class Caller:
             return (_HAS_LEADER, ("token", self._token))
 
     def _log_in(self, request: rpc.AuthenticateRequest) -> str:
-        told = []
+        failures = []
         for _ in self._endpoints:
             endpoint = self._endpoints[self._at]
             try:
-                answer = endpoint.ask(
+                response = endpoint.ask(
                     AUTHENTICATE, request, self._settings.call_timeout_s, (_HAS_LEADER,), repeatable=True
                 )
             except (Silent, Stale) as error:
-                told.append(str(error))
+                failures.append(str(error))
                 self.leave(endpoint)
             else:
-                return answer.token
-        raise Silent("; ".join(told))
+                return response.token
+        raise Silent("; ".join(failures))

@@ -1,6 +1,6 @@
 """A small, thread-safe client for version 3 of etcd's API, with blocking calls.
 
-They block because leases and watches must not wait for a busy event loop: they run in their own threads.
+The calls block because leases and watches must not wait for a busy event loop: they run in their own threads.
 Coroutines use `run`.
 
 Each attempt has a deadline and requires a leader (`hasleader`), so a member that is cut off returns an error
@@ -52,7 +52,7 @@ class Entry:
 
     @classmethod
     def of(cls, kv: rpc.KeyValue) -> Entry:
-        """Convert etcd's message."""
+        """Create an entry from etcd's protobuf message."""
         return cls(kv.key.decode(), kv.value, kv.create_revision, kv.mod_revision, kv.lease)
 
 
@@ -76,38 +76,38 @@ class Txn:
 
 
 def after(prefix: str) -> bytes:
-    """The end of the range of keys that begin with `prefix`."""
+    """Return the exclusive end of the range of keys that begin with `prefix`."""
     encoded = prefix.encode()
     return encoded[:-1] + bytes([encoded[-1] + 1])
 
 
 def created_at(key: str, revision: int) -> rpc.Compare:
-    """Condition: the key was created at this revision; 0: it does not exist."""
+    """Build the condition that the key was created at `revision` (0: that it does not exist)."""
     return rpc.Compare(target=rpc.Compare.CREATE, key=key.encode(), create_revision=revision)
 
 
 def changed_at(key: str, revision: int) -> rpc.Compare:
-    """Condition: the key was last changed at this revision; 0: it does not exist."""
+    """Build the condition that the key was last changed at `revision` (0: that it does not exist)."""
     return rpc.Compare(target=rpc.Compare.MOD, key=key.encode(), mod_revision=revision)
 
 
 def put(key: str, value: bytes, lease: int = 0) -> rpc.RequestOp:
-    """Write a key, with or without a lease."""
+    """Build an operation that writes a key, optionally bound to a lease."""
     return rpc.RequestOp(request_put=rpc.PutRequest(key=key.encode(), value=value, lease=lease))
 
 
 def delete(key: str) -> rpc.RequestOp:
-    """Delete a key."""
+    """Build an operation that deletes a key."""
     return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key.encode()))
 
 
 def read(key: str) -> rpc.RequestOp:
-    """Read a key."""
+    """Build an operation that reads a key."""
     return rpc.RequestOp(request_range=rpc.RangeRequest(key=key.encode()))
 
 
 class EtcdClient:
-    """The client described in the module's docstring. Create one for each process with `open`."""
+    """A blocking, thread-safe etcd client. Create one per process with `open`."""
 
     def __init__(self, settings: EtcdSettings) -> None:
         self.settings = settings
@@ -128,7 +128,7 @@ class EtcdClient:
         return client
 
     async def close(self) -> None:
-        """Close; waiting callers get an error. Safe to call twice."""
+        """Close the client, so that waiting callers get an error. Safe to call twice."""
         if self._closed:
             return
         self._closed = True
@@ -144,32 +144,32 @@ class EtcdClient:
     def together(
         self, call: Callable[..., T], arguments: Sequence[tuple[object, ...]]
     ) -> list[T | PortError]:
-        """Call a function several times in parallel. Errors of the ports are returned among the results."""
+        """Call a function with each argument tuple in parallel. A `PortError` is returned as the result."""
 
-        def one(given: tuple[object, ...]) -> T | PortError:
+        def call_or_error(call_args: tuple[object, ...]) -> T | PortError:
             try:
-                return call(*given)
+                return call(*call_args)
             except PortError as error:
                 return error
 
         if len(arguments) == 1:
-            return [one(arguments[0])]
+            return [call_or_error(arguments[0])]
         try:
-            return list(self._pool.map(one, arguments))
+            return list(self._pool.map(call_or_error, arguments))
         except RuntimeError:  # the pool is shut down
             return [Unavailable("the etcd client is closed") for _ in arguments]
 
     def look(self, key: str) -> tuple[Entry | None, int]:
-        """A key and the store's current revision, read linearizably."""
-        found = self._range(rpc.RangeRequest(key=key.encode()))
-        return (found.entries[0] if found.entries else None), found.revision
+        """Read a key linearizably, and return its entry and the store's current revision."""
+        listing = self._range(rpc.RangeRequest(key=key.encode()))
+        return (listing.entries[0] if listing.entries else None), listing.revision
 
     def list(self, prefix: str) -> Listing:
-        """All keys that begin with `prefix`, sorted, read linearizably."""
+        """Read all keys that begin with `prefix` linearizably, in sorted order."""
         return self._range(rpc.RangeRequest(key=prefix.encode(), range_end=after(prefix)))
 
     def revision(self) -> Listing:
-        """The store's current revision, read linearizably, without entries."""
+        """Read the store's current revision linearizably, as a listing without entries."""
         return self._range(rpc.RangeRequest(key=f"{self.prefix}/".encode(), count_only=True))
 
     def txn(
@@ -178,19 +178,19 @@ class EtcdClient:
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
     ) -> Txn:
-        """Do `then` if all conditions hold, else `otherwise`. After `OutcomeUnknown` read it back."""
-        answer = self._caller.once(TXN, rpc.TxnRequest(compare=conditions, success=then, failure=otherwise))
+        """Run `then` if all conditions hold, else `otherwise`. After `OutcomeUnknown`, read the keys back."""
+        response = self._caller.once(TXN, rpc.TxnRequest(compare=conditions, success=then, failure=otherwise))
         reads = [
             Entry.of(response.response_range.kvs[0]) if response.response_range.kvs else None
-            for response in answer.responses
+            for response in response.responses
             if response.WhichOneof("response") == "response_range"
         ]
-        return Txn(answer.succeeded, answer.header.revision, tuple(reads))
+        return Txn(response.succeeded, response.header.revision, tuple(reads))
 
     def lease_grant(self, lease: int, ttl_s: int) -> int:
-        """Create a lease with the caller's number; returns its actual duration in seconds.
+        """Create a lease with the id `lease`, and return the granted TTL in seconds.
 
-        After `OutcomeUnknown` use another number; that lease ends by itself.
+        After `OutcomeUnknown`, retry with another id; the first lease expires by itself.
         """
         return self._caller.once(LEASE_GRANT, rpc.LeaseGrantRequest(ID=lease, TTL=ttl_s)).TTL
 
@@ -210,7 +210,7 @@ class EtcdClient:
             return
 
     def members(self) -> Sequence[rpc.Member]:
-        """The members of the cluster, as etcd lists them."""
+        """Return the members of the etcd cluster."""
         return self._caller.anywhere(MEMBER_LIST, rpc.MemberListRequest()).members
 
     def watch(self, requests: Iterator[Message]) -> Stream[rpc.WatchResponse]:
@@ -218,13 +218,13 @@ class EtcdClient:
         return self._caller.stream(WATCH, requests)
 
     def broke(self, stream: Stream[rpc.WatchResponse], *, login: bool) -> None:
-        """Report a broken watch: switch endpoints, or log in again if `login`."""
+        """Switch endpoints after a broken watch, and with `login` also log in again."""
         self._caller.leave(stream.endpoint)
         if login:
             self._caller.forget_login()
 
     def _range(self, request: rpc.RangeRequest) -> Listing:
-        answer = self._caller.anywhere(RANGE, request)
+        response = self._caller.anywhere(RANGE, request)
         return Listing(
-            tuple(Entry.of(kv) for kv in answer.kvs), answer.header.revision, answer.header.cluster_id
+            tuple(Entry.of(kv) for kv in response.kvs), response.header.revision, response.header.cluster_id
         )

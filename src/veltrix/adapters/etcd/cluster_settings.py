@@ -20,7 +20,7 @@ _encode = msgspec.json.encode
 
 
 class EtcdClusterSettings:
-    """Implements the port. Closing it does not close `client`."""
+    """The `ClusterSettings` port on etcd. Closing it does not close `client`."""
 
     def __init__(self, client: EtcdClient) -> None:
         self._client = client
@@ -34,7 +34,7 @@ class EtcdClusterSettings:
         await self._client.run(self._set, document)
 
     async def restore(self, history: Sequence[SettingsDocument]) -> None:
-        """Put back a history, newest first, unless etcd has a version as new or gets one meanwhile."""
+        """Restore a history (newest first), unless etcd's version is at least as new or changes meanwhile."""
         current, revision = await self._client.run(self._standing)
         if current.version < history[0].version:
             changes = [put(self._history_key(document.version), _encode(document)) for document in history]
@@ -51,27 +51,27 @@ class EtcdClusterSettings:
 
     async def watch(self) -> AsyncIterator[SettingsDocument]:
         loop = asyncio.get_running_loop()
-        told: asyncio.Queue[SettingsDocument | None] = asyncio.Queue()
+        updates: asyncio.Queue[SettingsDocument | None] = asyncio.Queue()
 
-        def tell(entry: Entry | None) -> None:
+        def publish(entry: Entry | None) -> None:
             with suppress(RuntimeError, Mismatch):  # the event loop is closed, or the document is unreadable
                 document = SettingsDocument() if entry is None else _decode(entry)
-                loop.call_soon_threadsafe(told.put_nowait, document)
+                loop.call_soon_threadsafe(updates.put_nowait, document)
 
-        def listed(listing: Listing) -> None:
-            tell(next(iter(listing.entries), None))
+        def on_listing(listing: Listing) -> None:
+            publish(next(iter(listing.entries), None))
 
-        def changed(changes: Sequence[Change]) -> None:
-            tell(changes[-1].entry)
+        def on_changes(changes: Sequence[Change]) -> None:
+            publish(changes[-1].entry)
 
-        follower = Follower(self._client, self._names.settings, listed, changed)
-        self._followers[follower] = told
+        follower = Follower(self._client, self._names.settings, on_listing, on_changes)
+        self._followers[follower] = updates
         follower.start()
         try:
-            seen = None
-            while (document := await told.get()) is not None:
-                if document != seen:
-                    seen = document
+            previous = None
+            while (document := await updates.get()) is not None:
+                if document != previous:
+                    previous = document
                     yield document
         finally:
             self._followers.pop(follower, None)
@@ -79,32 +79,30 @@ class EtcdClusterSettings:
 
     async def close(self) -> None:
         """End the watches."""
-        for told in list(self._followers.values()):
-            told.put_nowait(None)
+        for updates in list(self._followers.values()):
+            updates.put_nowait(None)
 
     def _standing(self) -> tuple[SettingsDocument, int]:
-        """The current settings and the revision of their key."""
+        """Return the current settings and the revision of their key."""
         entry, _ = self._client.look(self._names.settings)
         return (SettingsDocument(), 0) if entry is None else (_decode(entry), entry.mod_revision)
 
     def _set(self, document: SettingsDocument) -> None:
-        standing, revision = self._standing()
-        if document.version != standing.version + 1:
-            raise Rejected(
-                f"the current version is {standing.version}, so {document.version} is not the next"
-            )
+        current, revision = self._standing()
+        if document.version != current.version + 1:
+            raise Rejected(f"the current version is {current.version}, so {document.version} is not the next")
         value = _encode(document)
         changes = [put(self._names.settings, value), put(self._history_key(document.version), value)]
         if (outdated := document.version - limits.SETTINGS_HISTORY_MAX) > 0:
             changes.append(delete(self._history_key(outdated)))
         try:
-            done = self._client.txn([changed_at(self._names.settings, revision)], changes).succeeded
+            succeeded = self._client.txn([changed_at(self._names.settings, revision)], changes).succeeded
         except OutcomeUnknown:
             if self._standing()[0] != document:
                 raise
             return
-        if not done:
-            raise Rejected(f"version {standing.version} was replaced meanwhile; nothing was changed")
+        if not succeeded:
+            raise Rejected(f"version {current.version} was replaced meanwhile; nothing was changed")
 
     def _history_key(self, version: int) -> str:
         return f"{self._names.settings_history}{version:012d}"
@@ -112,13 +110,13 @@ class EtcdClusterSettings:
 
 def _decode(entry: Entry) -> SettingsDocument:
     try:
-        found = json.loads(entry.value)
+        fields = json.loads(entry.value)
         return SettingsDocument(
-            int(found["version"]),
-            dict(found["values"]),
-            int(found["changed_ms"]),
-            str(found["changed_by"]),
-            str(found["note"]),
+            int(fields["version"]),
+            dict(fields["values"]),
+            int(fields["changed_ms"]),
+            str(fields["changed_by"]),
+            str(fields["note"]),
         )
     except (ValueError, KeyError, TypeError):
         raise Mismatch(

@@ -1,5 +1,7 @@
 """Distributes ownership through etcd: one lease for each process, one key for each owned resource.
 
+A grant is the ownership of one resource, its term is the fencing token, and a campaign is an attempt to win.
+
 **Terms.** An owner creates the resource's key in a transaction, if it does not exist, with the process's
 lease. The term is (epoch, revision of that creation). etcd's revision rises with every change, so no two
 creations share one. The epoch is read in the same transaction; an operator raises it when etcd itself was
@@ -61,7 +63,7 @@ _OPEN_MAX_S: Final = 10.0
 
 
 class EtcdCoordinator:
-    """A member of a group. Create it with `open`; it belongs to the event loop where it was opened."""
+    """One process's membership in a group. Create it with `open`, and use it only on that event loop."""
 
     def __init__(self, client: EtcdClient, group: str, member: str) -> None:
         self._client = client
@@ -89,8 +91,8 @@ class EtcdCoordinator:
             async with asyncio.timeout(_OPEN_MAX_S):
                 await coordinator._joined.wait()
         except TimeoutError:
-            why = coordinator._lease.error or "check that it has a leader"
-            raise Unavailable(f"etcd granted no lease within {_OPEN_MAX_S:.0f} s: {why}") from None
+            reason = coordinator._lease.error or "check that it has a leader"
+            raise Unavailable(f"etcd granted no lease within {_OPEN_MAX_S:.0f} s: {reason}") from None
         finally:
             if not coordinator._joined.is_set():
                 await coordinator.close()
@@ -123,8 +125,10 @@ class EtcdCoordinator:
         return self._lease.lost
 
     async def acquire(self, resource: str) -> Grant:
-        """Own the resource. A partition is granted when the assignment gives it to this member, anything else
-        when it is free."""
+        """Wait for ownership of the resource.
+
+        A partition is granted when it is assigned to this member, and any other resource when it is free.
+        """
         return await self.acquire_any([resource])
 
     async def acquire_any(self, resources: Sequence[str]) -> Grant:
@@ -144,28 +148,28 @@ class EtcdCoordinator:
             self._reconciler.unclaim(claim)
 
     async def release(self, grant: Grant) -> None:
-        """Release a grant. Returns when etcd has recorded it, or after a while without an answer; then it is
-        recorded later."""
+        """Release a grant, and wait until etcd has recorded that. After a timeout it is recorded later."""
         grant.lost.set()
-        known = self._reconciler.release(grant)
-        if known is None:
+        recorded = self._reconciler.release(grant)
+        if recorded is None:
             return
-        _, late = await asyncio.wait([known], timeout=self._client.settings.call_timeout_s)
-        if late:
+        _, pending = await asyncio.wait([recorded], timeout=self._client.settings.call_timeout_s)
+        if pending:
             _log.info("etcd does not answer; %s is released once it does", grant.resource)
 
     async def verify(self, term: Term) -> None:
-        """Raises `TermsBehind` when etcd cannot have granted this term, because it was restored."""
+        """Raise `TermsBehind` if etcd cannot have granted this term, because etcd was restored."""
         await self._client.run(verify_term, self._client, term)
 
     async def rules_known(self) -> int:
-        """The newest rules version that every running process supports. Processes that start later refuse
-        partitions with newer rules."""
+        """Return the newest rules version that every running process supports.
+
+        Processes that start later refuse partitions with newer rules.
+        """
         return self._reconciler.rules_known()
 
     def tell_clock(self, ahead_s: int) -> list[int]:
-        """Tell the other processes how many seconds this machine's clock is ahead of the ledger's; returns
-        what they told."""
+        """Publish how many seconds this clock is ahead of the ledger's, and return the others' offsets."""
         return self._reconciler.tell_clock(ahead_s)
 
     async def close(self) -> None:

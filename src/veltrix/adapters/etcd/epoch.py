@@ -1,4 +1,8 @@
-"""Reads and changes the epoch, which is the first part of every term."""
+"""Reads and changes the epoch in etcd.
+
+A term, the fencing token of a partition's owner, is (epoch, etcd revision). Operators raise the epoch after
+restoring etcd, so that new terms are greater than all earlier ones.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from veltrix.ports.log import LogIdentity
 
 
 def epoch_of(entry: Entry | None) -> int:
-    """The epoch in a key's value; 1 if there is no key."""
+    """Parse the epoch from its entry. A missing key means epoch 1."""
     if entry is None:
         return 1
     try:
@@ -24,13 +28,13 @@ def epoch_of(entry: Entry | None) -> int:
 
 
 def newest_term(client: EtcdClient) -> Term:
-    """A term as great as any that was granted so far: the epoch and etcd's current revision."""
+    """Return an upper bound of all terms granted so far: the epoch and etcd's current revision."""
     entry, revision = client.look(Names(client.prefix).epoch)
     return Term(epoch_of(entry), revision)
 
 
 def verify_term(client: EtcdClient, term: Term) -> None:
-    """Raises `TermsBehind` when etcd cannot have granted this term yet."""
+    """Raise `TermsBehind` if etcd cannot have granted this term yet."""
     newest = newest_term(client)
     if term > newest:
         raise TermsBehind(
@@ -40,18 +44,18 @@ def verify_term(client: EtcdClient, term: Term) -> None:
 
 
 def raise_epoch(client: EtcdClient, to: int | None = None, ledger_epoch: int = 0) -> int:
-    """Raise the epoch to a number, or just above its own and the ledger's; returns the new one.
+    """Raise the epoch to `to`, or just above both etcd's and the ledger's, and return the new epoch.
 
-    Raises `Rejected` if the number is not greater.
+    Raises `Rejected` if `to` is not greater than the current epoch.
     """
     key = Names(client.prefix).epoch
     entry, _ = client.look(key)
-    standing = epoch_of(entry)
-    wanted = max(standing, ledger_epoch) + 1 if to is None else to
-    if wanted <= standing:
-        raise Rejected(f"the epoch is {standing} and can only be raised; give a greater number")
-    _write(client, key, entry, str(wanted).encode())
-    return wanted
+    current = epoch_of(entry)
+    new_epoch = max(current, ledger_epoch) + 1 if to is None else to
+    if new_epoch <= current:
+        raise Rejected(f"the epoch is {current} and can only be raised; give a greater number")
+    _write(client, key, entry, str(new_epoch).encode())
+    return new_epoch
 
 
 def prepare_epoch(client: EtcdClient) -> bool:
@@ -62,7 +66,10 @@ def prepare_epoch(client: EtcdClient) -> bool:
 
 
 def record_log(client: EtcdClient, log: LogIdentity) -> None:
-    """Name the log in use for processes of 0.9.0 and earlier. Later releases ask the ledger."""
+    """Record the log's identity for processes of 0.9.0 and earlier.
+
+    Later releases read it from the ledger.
+    """
     value = json.dumps({"topic_id": log.topic_id, "generation": log.generation}).encode()
     client.txn([], [put(Names(client.prefix).log, value)])
 
@@ -71,11 +78,11 @@ def _write(client: EtcdClient, key: str, entry: Entry | None, value: bytes) -> N
     """Replace a key that has not changed since it was read. Reads it back if the outcome is unknown."""
     condition = changed_at(key, entry.mod_revision if entry is not None else 0)
     try:
-        done = client.txn([condition], [put(key, value)], [read(key)])
+        result = client.txn([condition], [put(key, value)], [read(key)])
     except OutcomeUnknown:
-        standing, _ = client.look(key)
-        if standing is None or standing.value != value:
+        current, _ = client.look(key)
+        if current is None or current.value != value:
             raise
         return
-    if not done.succeeded:
+    if not result.succeeded:
         raise Rejected(f"{key} was changed at the same time; check its value, and try again")

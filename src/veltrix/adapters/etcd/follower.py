@@ -67,7 +67,7 @@ class Follower:
         self._thread = threading.Thread(target=self._run, name=f"etcd-follow {prefix}", daemon=True)
 
     def start(self) -> None:
-        """Start; the first listing follows soon."""
+        """Start the thread, which begins by listing the keys."""
         self._thread.start()
 
     def list_anew(self) -> None:
@@ -134,8 +134,10 @@ class Follower:
             self._changed([Change(event) for event in response.events])
 
     def _requests(self, ended: threading.Event) -> Iterator[rpc.WatchRequest]:
-        """The requests: the watch, then a progress request every second. gRPC iterates them in its own
-        thread, which therefore also notices when etcd is silent."""
+        """Yield the watch request, then a progress request every second.
+
+        gRPC iterates this in its own thread, which therefore also detects when etcd stops responding.
+        """
         key = self._prefix.encode()
         yield rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, range_end=after(self._prefix)))
         while not ended.wait(_ASK_S) and not self._closing.is_set():

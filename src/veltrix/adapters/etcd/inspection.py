@@ -1,4 +1,4 @@
-"""Inspects etcd and its members for the preflight checks. Returns plain data and judges nothing."""
+"""Collects data about etcd and its members, which the preflight checks evaluate."""
 
 from __future__ import annotations
 
@@ -42,11 +42,10 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """What one endpoint reports; only `address` and `error` when it did not answer.
+    """The status of one endpoint. Only `address` and `error` are set if it did not respond.
 
-    `refuses_status`: it answers, but tells its version and alarms only to users with the role root.
-    `clock_ahead_s` is the smallest possible difference between its clock and ours: 0 if they may be equal,
-    None if unknown.
+    `refuses_status` is set if the endpoint reports its version and alarms only to the role root.
+    `clock_ahead_s` is the smallest possible offset of its clock: 0 if the clocks may agree, None if unknown.
     """
 
     address: str
@@ -60,7 +59,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The result of `inspect_etcd`. `least_lease_s` is how long etcd makes a lease that should last a second.
+    """The result of `inspect_etcd`. `least_lease_s` is the TTL that etcd grants for a one-second lease.
 
     `patroni` has the keys below Patroni's prefix; empty if they are elsewhere or not readable.
     """
@@ -74,44 +73,44 @@ class Inspection:
 
 async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") -> Inspection:
     """Inspect every endpoint and the cluster. An endpoint that does not answer is listed with the reason."""
-    seen = await asyncio.gather(
+    servers = await asyncio.gather(
         *(asyncio.to_thread(_look, settings, address) for address in settings.endpoints)
     )
     try:
         client = await EtcdClient.open(settings)
     except PortError as error:
-        return Inspection(tuple(seen), error=str(error))
+        return Inspection(tuple(servers), error=str(error))
     try:
-        return await client.run(_cluster, client, tuple(seen), patroni)
+        return await client.run(_cluster, client, tuple(servers), patroni)
     except PortError as error:
-        return Inspection(tuple(seen), error=str(error))
+        return Inspection(tuple(servers), error=str(error))
     finally:
         await client.close()
 
 
 async def owned_resources(settings: EtcdSettings) -> frozenset[str]:
-    """All resources that have an owner: partitions, and the ticker. Raises the ports' errors."""
+    """Return the resources (partitions and the ticker) that have an owner. Raises `PortError`."""
     client = await EtcdClient.open(settings)
     try:
         owners = Names(client.prefix).owners
-        found = await client.run(client.list, owners)
+        listing = await client.run(client.list, owners)
     finally:
         await client.close()
-    return frozenset(entry.key.removeprefix(owners) for entry in found.entries)
+    return frozenset(entry.key.removeprefix(owners) for entry in listing.entries)
 
 
 def _cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: str) -> Inspection:
     members = tuple(
-        Member(each.name, tuple(each.clientURLs), tuple(each.peerURLs), each.isLearner)
-        for each in client.members()
+        Member(member.name, tuple(member.clientURLs), tuple(member.peerURLs), member.isLearner)
+        for member in client.members()
     )
-    found: dict[str, bytes] | None = None
+    patroni_keys: dict[str, bytes] | None = None
     with suppress(PortError):  # Veltrix' user may have no right to read Patroni's keys
-        found = {entry.key: entry.value for entry in client.list(patroni).entries}
+        patroni_keys = {entry.key: entry.value for entry in client.list(patroni).entries}
     lease = uuid.uuid4().int >> 66
-    least_s = client.lease_grant(lease, _SHORTEST_S)
+    min_ttl_s = client.lease_grant(lease, _SHORTEST_S)
     client.lease_revoke(lease)
-    return Inspection(servers, "", members, least_s, found)
+    return Inspection(servers, "", members, min_ttl_s, patroni_keys)
 
 
 def _look(settings: EtcdSettings, address: str) -> Server:
@@ -134,7 +133,7 @@ def _look(settings: EtcdSettings, address: str) -> Server:
 
 
 def _status(endpoint: Endpoint, settings: EtcdSettings) -> rpc.StatusResponse | None:
-    """A member's status; None if this user may not read it. From 3.6 on etcd asks for a login."""
+    """Return a member's status, or None if this user may not read it. etcd 3.6 and later require a login."""
     timeout_s = settings.call_timeout_s
     try:
         return endpoint.ask(STATUS, rpc.StatusRequest(), timeout_s, (), repeatable=True)
@@ -150,7 +149,7 @@ def _status(endpoint: Endpoint, settings: EtcdSettings) -> rpc.StatusResponse | 
 
 
 def _clock_ahead_s(settings: EtcdSettings, address: str) -> float | None:
-    """How far its clock is ahead at least, from the Date header of its HTTP responses."""
+    """Return the smallest possible offset of the endpoint's clock, based on its HTTP Date header."""
     connection: http.client.HTTPConnection
     timeout_s = settings.call_timeout_s
     if settings.tls:
@@ -158,18 +157,18 @@ def _clock_ahead_s(settings: EtcdSettings, address: str) -> float | None:
     else:
         connection = http.client.HTTPConnection(address, timeout=timeout_s)
     try:
-        asked_s = time.time()
+        sent_s = time.time()
         connection.request("GET", "/version")
-        dated = connection.getresponse().getheader("Date")
-        answered_s = time.time()
-        theirs_s = parsedate_to_datetime(dated or "").timestamp()
+        date_header = connection.getresponse().getheader("Date")
+        received_s = time.time()
+        server_time_s = parsedate_to_datetime(date_header or "").timestamp()
     except (OSError, http.client.HTTPException, ValueError, TypeError):
         return None
     finally:
         connection.close()
-    if theirs_s > answered_s:
-        return theirs_s - answered_s
-    return min(0.0, theirs_s + _HEADER_STEP_S - asked_s)
+    if server_time_s > received_s:
+        return server_time_s - received_s
+    return min(0.0, server_time_s + _HEADER_STEP_S - sent_s)
 
 
 def _tls(settings: EtcdSettings) -> ssl.SSLContext:

@@ -11,7 +11,7 @@ from veltrix.adapters.etcd.follower import Change
 class KeyCache:
     """Keys and their entries. Ignores updates that are older than what is known of a key. Not thread-safe.
 
-    `revision` is the latest one seen. `forgotten` counts how often all keys were dropped because etcd had
+    `revision` is the latest one seen. `resets` counts how often all keys were dropped because etcd had
     been restored to an older state.
     """
 
@@ -24,11 +24,10 @@ class KeyCache:
         self.forgotten = 0
 
     def get(self, key: str) -> Entry | None:
-        """The entry of a key."""
         return self._entries.get(key)
 
     def below(self, prefix: str) -> Iterator[tuple[str, Entry]]:
-        """The entries whose keys begin with a prefix, with the rest of their keys."""
+        """Yield the rest of the key and the entry, for each key that begins with `prefix`."""
         for key, entry in self._entries.items():
             if key.startswith(prefix):
                 yield key.removeprefix(prefix), entry
@@ -39,8 +38,8 @@ class KeyCache:
             self.forget()
         self._cluster_id, self._listed_at = listing.cluster_id, listing.revision
         self.revision = max(self.revision, listing.revision)
-        found = {entry.key: entry for entry in listing.entries}
-        for key in [key for key in self._entries if key not in found]:
+        listed = {entry.key: entry for entry in listing.entries}
+        for key in [key for key in self._entries if key not in listed]:
             self.gone(key, listing.revision)
         for entry in listing.entries:
             self.stands(entry)
@@ -61,7 +60,7 @@ class KeyCache:
             self.gone(change.key, change.revision)
 
     def stands(self, entry: Entry) -> None:
-        """Record a key's entry."""
+        """Store an entry, unless a newer revision of its key is known."""
         self.revision = max(self.revision, entry.mod_revision)
         if entry.mod_revision >= self._known.get(entry.key, 0):
             self._known[entry.key] = entry.mod_revision

@@ -22,13 +22,13 @@ from veltrix.ports.errors import PortError
 _log = logging.getLogger(__name__)
 
 _RENEWALS: Final = 4
-"""Renewals during the time of a lease, so that one may fail together with its endpoint."""
+"""The number of renewals per TTL, so that the lease survives a renewal sent to a failed endpoint."""
 _RETRY_S: Final = 0.1
 _JOIN_S: Final = 5.0
 
 
 class Lease:
-    """Always holds a lease, or tries to get one. Calls `begun` and `ended` with its number, in this thread.
+    """A thread that acquires and renews a lease, and calls `begun` and `ended` with the lease's id.
 
     `ended` is called only when etcd answers that the lease has ended, never because etcd is silent.
     """

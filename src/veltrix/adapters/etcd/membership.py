@@ -8,9 +8,11 @@ from veltrix.adapters.etcd.assignment import parse
 
 
 class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`wants` has the partitions that the member owns or waits for, as ranges. `rules` is the newest rules
-    version that the member supports; releases that do not announce one support version 2. `clock` is how many
-    seconds the member's clock is ahead of the ledger's.
+    """The state that a process announces to the other members.
+
+    `wants` has the partitions that the member owns or waits for, as ranges. `rules` is the newest rules
+    version that it supports; releases that announce none support version 2. `clock` is how many seconds its
+    clock is ahead of the ledger's.
     """
 
     wants: str = ""

@@ -17,12 +17,12 @@ class Names:
 
     @property
     def epoch(self) -> str:
-        """The epoch: the first part of every term."""
+        """The key of the epoch, which is the first part of every ownership term."""
         return f"{self.prefix}/epoch"
 
     @property
     def log(self) -> str:
-        """The log in use: its topic id and generation."""
+        """The key that holds the current log's topic id and generation."""
         return f"{self.prefix}/log"
 
     @property
@@ -42,7 +42,7 @@ class Names:
 
     @property
     def settings(self) -> str:
-        """The current cluster settings."""
+        """The key of the current cluster settings."""
         return f"{self.prefix}/settings/current"
 
     @property

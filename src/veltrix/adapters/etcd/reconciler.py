@@ -124,25 +124,27 @@ class Reconciler:
                 self.wake()
 
     def release(self, grant: Grant) -> asyncio.Future[None] | None:
-        """Release a grant. The future resolves when etcd has recorded it; None if it is no longer held."""
+        """Release a grant. Return a future that resolves once etcd has recorded that, or None if not held."""
         with self.lock:
             owned = self._owned.get(grant.resource)
             if owned is None or owned.grant is not grant:
                 return None
             del self._owned[grant.resource]
-            known: asyncio.Future[None] = self._loop.create_future()
-            self._released.setdefault(owned.entry.key, []).append(known)
+            recorded: asyncio.Future[None] = self._loop.create_future()
+            self._released.setdefault(owned.entry.key, []).append(recorded)
             self.wake()
-            return known
+            return recorded
 
     def rules_known(self) -> int:
-        """The newest rules version that all members of all groups support."""
+        """Return the newest rules version that all members of all groups support."""
         with self.lock:
             return min([NEWEST_RULES, *(other.rules for other in self._others(self._names.members))])
 
     def tell_clock(self, ahead_s: int) -> list[int]:
-        """Tell the other members how many seconds this machine's clock is ahead of the ledger's; returns what
-        they told. A second more or less is not worth a write."""
+        """Publish how many seconds this clock is ahead of the ledger's, and return the others' offsets.
+
+        Changes of up to one second are not written.
+        """
         with self.lock:
             if self._clock_s is None or abs(ahead_s - self._clock_s) > 1:
                 self._clock_s = ahead_s
@@ -178,7 +180,7 @@ class Reconciler:
             self.wake()
 
     def lease_ended(self, lease: int) -> None:
-        """etcd reports that the lease has ended, so its keys are deleted and all grants are lost."""
+        """Drop the keys of an expired lease, so that the next round marks all grants as lost."""
         with self.lock:
             self.lease = 0
             self.cache.lease_ended(lease)
@@ -211,39 +213,39 @@ class Reconciler:
         return _IDLE_S
 
     def _work(self) -> _Work:
-        """What the next round has to do."""
+        """Return the requests of the next round."""
         ceded = self._ceded()
         self._lose(ceded)
         work = _Work(self.lease)
         if not self.lease or not self.listed:
             return work
         membership = self._membership(ceded)
-        standing = self.cache.get(self._membership_key)
-        if standing is None or standing.value != membership or standing.lease != self.lease:
+        cached = self.cache.get(self._membership_key)
+        if cached is None or cached.value != membership or cached.lease != self.lease:
             work.membership = membership
-        mine = self._member.encode()
+        member_name = self._member.encode()
         for resource, entry in self.cache.below(self._names.owners):
-            if entry.value == mine and resource not in self._owned:
+            if entry.value == member_name and resource not in self._owned:
                 work.delete.append(entry)
         self._forget_released()
         work.take = [resource for resource in self._plan() if resource not in ceded]
         return work
 
     def _others(self, prefix: str) -> list[Membership]:
-        """The announcements of the other members whose keys begin with the prefix."""
+        """Return the announcements of the other members whose keys begin with `prefix`."""
         entries = (entry for _, entry in self.cache.below(prefix) if entry.key != self._membership_key)
         return [Membership.decode(entry.value) for entry in entries]
 
     def _ceded(self) -> set[str]:
-        """The partitions that this member leaves to healthy members because it is slow.
+        """Return the partitions that this member leaves to healthy members because it is slow.
 
-        The member continues while etcd has not recorded that, because then no other member could take over.
+        Nothing is ceded until etcd has recorded the slowness, because no other member could take over.
         """
         was_slow, self._is_slow = self._is_slow, self._health.is_slow()
         if self._is_slow and not was_slow:
             _log.warning("this process is slow or hung, and offers its partitions to healthy processes")
-        own, now_s = self.cache.get(self._membership_key), time.monotonic()
-        is_announced = self._is_slow and own is not None and Membership.decode(own.value).slow
+        own_entry, now_s = self.cache.get(self._membership_key), time.monotonic()
+        is_announced = self._is_slow and own_entry is not None and Membership.decode(own_entry.value).slow
         healthy = [other for other in self._others(f"{self._names.members}{self._group}/") if not other.slow]
         if not (is_announced and healthy):
             self._cede_at_s = now_s + limits.SLOW_NOTICE_S
@@ -255,15 +257,15 @@ class Reconciler:
         """End grants that are ceded, whose key is gone or replaced, or whose hand-over is overdue."""
         now_s = time.monotonic()
         for resource, owned in list(self._owned.items()):
-            standing = self.cache.get(owned.entry.key)
-            gone = standing is None or standing.create_revision != owned.entry.create_revision
+            cached = self.cache.get(owned.entry.key)
+            gone = cached is None or cached.create_revision != owned.entry.create_revision
             is_overdue = owned.leaving_s and now_s - owned.leaving_s > _HAND_OVER_MAX_S
             if gone or is_overdue or resource in ceded:
                 del self._owned[resource]
                 self._tell(owned.grant.lost.set)
 
     def _wanted(self) -> set[str]:
-        """The partitions that this member owns or waits for."""
+        """Return the partitions that this member owns or waits for."""
         claimed = (resource for claim in self._claims for resource in claim.resources)
         return {resource for resource in (*self._owned, *claimed) if resource.startswith(PARTITION)}
 
@@ -276,11 +278,11 @@ class Reconciler:
         for key in list(self._released):
             entry = self.cache.get(key)
             if entry is None or entry.value != self._member.encode():
-                for known in self._released.pop(key):
-                    self._tell(_settle, known)
+                for recorded in self._released.pop(key):
+                    self._tell(_settle, recorded)
 
     def _plan(self) -> list[str]:
-        """Which resources to campaign for, in the order of the claims. Asks owners to hand over the rest."""
+        """Return the resources to campaign for, in the order of the claims."""
         partitions = self._partitions()
         taking: list[str] = []
         for claim in self._claims:
@@ -294,7 +296,7 @@ class Reconciler:
         return taking
 
     def _partitions(self) -> set[str]:
-        """The partitions that this member should take. Starts the hand-over of those that it should give."""
+        """Return the partitions that this member should take, and start handing over its surplus."""
         members = {
             name: Member(entry.create_revision, Membership.decode(entry.value).partitions)
             for name, entry in self.cache.below(f"{self._names.members}{self._group}/")
@@ -304,7 +306,9 @@ class Reconciler:
             for number, entry in self.cache.below(self._names.owners + PARTITION)
             if number.isdecimal()
         }
-        leaving = [int(name.removeprefix(PARTITION)) for name, one in self._owned.items() if one.leaving_s]
+        leaving = [
+            int(name.removeprefix(PARTITION)) for name, owned in self._owned.items() if owned.leaving_s
+        ]
         plan = spread(self._member, members, owners, leaving)
         for number in plan.give:
             owned = self._owned.get(f"{PARTITION}{number}")
@@ -316,7 +320,7 @@ class Reconciler:
         return {f"{PARTITION}{number}" for number in plan.take}
 
     def _do(self, work: _Work) -> None:
-        """Send the requests. All successes count; then the first error is raised."""
+        """Send a round's requests, apply those that succeed, and then raise the first error."""
         if work.membership is not None:
             self._announce(work.membership, work.lease)
         results: list[Any] = []
@@ -337,45 +341,45 @@ class Reconciler:
         """Run a transaction. If its revision is lower than one seen before it was sent, etcd was restored to
         an older state, perhaps before the watch has noticed. Then all keys must be listed again first."""
         with self.lock:
-            seen, forgotten = self.cache.revision, self.cache.forgotten
-        done = self._client.txn(conditions, then, otherwise)
+            known_revision, resets = self.cache.revision, self.cache.forgotten
+        result = self._client.txn(conditions, then, otherwise)
         with self.lock:
-            if done.revision >= seen or self.cache.forgotten != forgotten:
-                return done
+            if result.revision >= known_revision or self.cache.forgotten != resets:
+                return result
             self.cache.forget()
             self.listed = False
         self._list_anew()
-        raise Unavailable(f"etcd went back from revision {seen} to {done.revision}")
+        raise Unavailable(f"etcd went back from revision {known_revision} to {result.revision}")
 
     def _announce(self, membership: bytes, lease: int) -> None:
         key = self._membership_key
-        done = self._ask([], [put(key, membership, lease), read(key)])
-        self._see(key, done)
+        result = self._ask([], [put(key, membership, lease), read(key)])
+        self._see(key, result)
 
     def _delete(self, entry: Entry) -> None:
         """Delete one of our keys, unless it was created again meanwhile."""
-        done = self._ask(
+        result = self._ask(
             [created_at(entry.key, entry.create_revision)], [delete(entry.key)], [read(entry.key)]
         )
         with self.lock:
-            if done.succeeded:
-                self.cache.gone(entry.key, done.revision)
+            if result.succeeded:
+                self.cache.gone(entry.key, result.revision)
             self.wake()
-        if not done.succeeded:
-            self._see(entry.key, done)
+        if not result.succeeded:
+            self._see(entry.key, result)
 
     def _take(self, resource: str, lease: int) -> None:
-        """Campaign once. If another process owns the resource, its key is known afterwards."""
+        """Try once to create the resource's key. If another process owns the resource, cache that key."""
         key = self._names.owners + resource
-        done = self._ask(
+        result = self._ask(
             [created_at(key, 0)],
             [put(key, self._member.encode(), lease), read(key), read(self._names.epoch)],
             [read(key)],
         )
-        if not done.succeeded:
-            self._see(key, done)
+        if not result.succeeded:
+            self._see(key, result)
             return
-        entry, epoch = done.reads
+        entry, epoch = result.reads
         assert entry is not None, "it was put in the same transaction"
         term = Term(epoch_of(epoch), entry.create_revision)
         with self.lock:
@@ -389,12 +393,12 @@ class Reconciler:
             self._owned[resource] = _Owned(grant, entry)
         self._tell(self._deliver, claim, grant)
 
-    def _see(self, key: str, done: Txn) -> None:
+    def _see(self, key: str, result: Txn) -> None:
         """Update the known keys from a transaction's read."""
-        [entry] = done.reads
+        [entry] = result.reads
         with self.lock:
             if entry is None:
-                self.cache.gone(key, done.revision)
+                self.cache.gone(key, result.revision)
             else:
                 self.cache.stands(entry)
             self.wake()
@@ -406,20 +410,20 @@ class Reconciler:
         else:
             claim.future.set_result(grant)
 
-    def _tell(self, what: Callable[..., object], *arguments: object) -> None:
+    def _tell(self, callback: Callable[..., object], *arguments: object) -> None:
         try:
-            self._loop.call_soon_threadsafe(what, *arguments)
+            self._loop.call_soon_threadsafe(callback, *arguments)
         except RuntimeError:  # the event loop is closed, so nobody waits
             _log.debug("the event loop is closed")
 
 
-def _settle(known: asyncio.Future[None]) -> None:
-    if not known.done():
-        known.set_result(None)
+def _settle(recorded: asyncio.Future[None]) -> None:
+    if not recorded.done():
+        recorded.set_result(None)
 
 
 def resources_of(names: Iterable[str]) -> tuple[str, ...]:
-    """The resources to claim. Raises `ValueError` for a partition without a number."""
+    """Validate resource names and return them. Raises `ValueError` for a partition without a number."""
     resources = tuple(names)
     for resource in resources:
         if resource.startswith(PARTITION) and not resource.removeprefix(PARTITION).isdecimal():

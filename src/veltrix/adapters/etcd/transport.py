@@ -39,11 +39,11 @@ class Stale(PortError):
 
 
 class Method(Generic[Answer]):
-    """One method of etcd's API: its path, the type of its answer, and whether it is a stream."""
+    """One method of etcd's API: its path, its response parser, and whether it streams."""
 
-    def __init__(self, path: str, answer: Callable[[bytes], Answer], *, streams: bool = False) -> None:
+    def __init__(self, path: str, parse: Callable[[bytes], Answer], *, streams: bool = False) -> None:
         self.path = f"/etcdserverpb.{path}"
-        self.parse = answer
+        self.parse = parse
         self.streams = streams
 
 
@@ -104,20 +104,20 @@ class Endpoint:
             raise Silent(f"{self.address}: {error}") from error
 
     def _callable(self, method: Method[Answer]) -> Any:
-        made = self._callables.get(method.path)
-        if made is None:
-            make = self._channel.stream_stream if method.streams else self._channel.unary_unary
-            made = make(method.path, request_serializer=_serialize, response_deserializer=method.parse)
-            self._callables[method.path] = made
-        return made
+        stub = self._callables.get(method.path)
+        if stub is None:
+            create_stub = self._channel.stream_stream if method.streams else self._channel.unary_unary
+            stub = create_stub(method.path, request_serializer=_serialize, response_deserializer=method.parse)
+            self._callables[method.path] = stub
+        return stub
 
     def close(self) -> None:
-        """Close; running calls end with an error."""
+        """Close the channel, which fails the calls in progress."""
         self._channel.close()
 
 
 class Stream(Generic[Answer]):
-    """The answers of a streaming call. Iteration ends with an error of the ports."""
+    """The responses of a streaming call. Iteration raises a `PortError` when the stream breaks."""
 
     def __init__(self, endpoint: Endpoint, call: Any) -> None:
         self.endpoint = endpoint
@@ -139,7 +139,7 @@ def _serialize(message: Message) -> bytes:
 
 
 def credentials_of(settings: EtcdSettings) -> grpc.ChannelCredentials | None:
-    """Credentials for TLS, read from files; None without TLS. Raises `Mismatch`."""
+    """Read the TLS credentials from their files, or return None without TLS. Raises `Mismatch`."""
     if not settings.tls:
         return None
     parts = []
@@ -174,34 +174,38 @@ _STALE: Final = (
 
 def tells_stale_login(message: str) -> bool:
     """Whether a message of etcd says that the login is no longer valid."""
-    return any(sign in message for sign in _STALE)
+    return any(marker in message for marker in _STALE)
 
 
 def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoReturn:
-    """Raise the port's error for an error of gRPC. `repeatable`: the call may be repeated without harm."""
+    """Raise the `PortError` for a gRPC error. `repeatable` says whether the call is idempotent."""
     code, details = cast(grpc.Call, error).code(), cast(grpc.Call, error).details() or ""
-    told = f"{address}: {details or code.name}"
+    message = f"{address}: {details or code.name}"
     if tells_stale_login(details):
-        raise Stale(told) from error
+        raise Stale(message) from error
     if code is grpc.StatusCode.NOT_FOUND and "lease" in details:
-        raise LeaseGone(told) from error
+        raise LeaseGone(message) from error
     if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):
         raise Mismatch(
-            f"etcd refuses this user ({told}); give etcd.username the role for the keys below etcd.prefix"
+            f"etcd refuses this user ({message}); give etcd.username the role for the keys below etcd.prefix"
         ) from error
     if "invalid user ID or password" in details:
-        raise Mismatch(f"etcd refuses the login ({told}); check etcd.username and etcd.password") from error
+        raise Mismatch(
+            f"etcd refuses the login ({message}); check etcd.username and etcd.password"
+        ) from error
     if "authentication is not enabled" in details:
         raise Mismatch(
-            f"etcd.username is set, but etcd does not require a login ({told}); "
+            f"etcd.username is set, but etcd does not require a login ({message}); "
             "run etcdctl auth enable, or unset it"
         ) from error
     if code is grpc.StatusCode.RESOURCE_EXHAUSTED:
         raise Unavailable(
-            f"etcd is full or overloaded ({told}); if it is full, compact, defragment and disarm its alarm"
+            f"etcd is full or overloaded ({message}); if it is full, compact, defragment and disarm its alarm"
         ) from error
     if code in _REFUSED:
-        raise Rejected(told) from error
-    if repeatable or (code is grpc.StatusCode.UNAVAILABLE and any(sign in details for sign in _NOT_TRIED)):
-        raise Silent(told) from error
-    raise OutcomeUnknown(told) from error
+        raise Rejected(message) from error
+    if repeatable or (
+        code is grpc.StatusCode.UNAVAILABLE and any(marker in details for marker in _NOT_TRIED)
+    ):
+        raise Silent(message) from error
+    raise OutcomeUnknown(message) from error

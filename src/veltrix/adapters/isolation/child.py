@@ -21,23 +21,23 @@ USAGE: Final = struct.Struct("dq")
 """The report after a task: the CPU seconds so far, and the bytes by which peak memory has grown."""
 _NAME_MAX_BYTES: Final = 1_000
 _NICENESS: Final = 10
-"""Lower than that of the service, so that registrations come first."""
+"""Workers have a lower priority than the service, so that registrations come first."""
 _BACKGROUND: Final = 19
-"""The lowest, for what nobody waits for."""
+"""The lowest priority, for tasks that no user is waiting for."""
 
 
 def main(folder: str, channel_fd: str, *limits: str) -> int:
     """Run tasks until one fails; returns the exit code."""
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
     os.nice(_BACKGROUND if limits[3:] else _NICENESS)
-    for kind, most, spare in (
+    for kind, soft_limit, margin in (
         (resource.RLIMIT_AS, memory_bytes, 0),
         (resource.RLIMIT_FSIZE, file_bytes, 0),
         (resource.RLIMIT_CPU, cpu_s, 5),  # the soft limit sends SIGXCPU, the hard limit kills
         (resource.RLIMIT_CORE, 0, 0),
     ):
         with suppress(ValueError, OSError):  # macOS has no limit on address space
-            resource.setrlimit(kind, (most, most + spare))
+            resource.setrlimit(kind, (soft_limit, soft_limit + margin))
     threading.Thread(target=_end_with_parent, args=(folder,), daemon=True).start()
     inherited_bytes = _peak_bytes()
     channel = socket.socket(fileno=int(channel_fd))
@@ -77,6 +77,6 @@ def _end_with_parent(folder: str) -> None:
 
 if __name__ == "__main__":
     code = main(*sys.argv[1:])
-    # At once: the thread that waits for the parent never ends.
+    # Exit immediately, because the thread that waits for the parent never ends.
     sys.stderr.flush()
     os._exit(code)

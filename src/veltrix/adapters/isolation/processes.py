@@ -60,7 +60,7 @@ class Processes:
         return output
 
     def _take_idle(self, limits: Limits) -> _Worker | None:
-        """The one that was used last, so that spare workers end."""
+        """Take the most recently used idle worker with these limits, so that surplus workers time out."""
         for worker in reversed(self._idle):
             if worker.limits == limits and worker.process.returncode is None:
                 self._idle.pop(worker).cancel()
@@ -68,7 +68,7 @@ class Processes:
         return None
 
     async def _stop_when_unused(self, worker: _Worker) -> None:
-        """Also stops it at shutdown, when the event loop cancels its tasks."""
+        """Stop a worker after its idle time, or at shutdown, when the event loop cancels this task."""
         timer = asyncio.current_task()
         try:
             await asyncio.sleep(worker.limits.warm_s)
@@ -88,7 +88,10 @@ class _Worker:
     resources: AsyncExitStack
 
     async def run(self, task: Task, content: AsyncIterable[bytes], output: BinaryIO) -> bool:
-        """Whether another task would find no files, and most of its limits unused. Raises `TaskFailed`."""
+        """Run a task, and return whether the worker can be reused. Raises `TaskFailed`.
+
+        A worker is reusable if it left no files and has used little of its CPU and memory limits.
+        """
         loop, name = asyncio.get_running_loop(), f"{task.__module__}:{task.__qualname__}"
         feed, source = socket.socketpair()
         feed.setblocking(False)
@@ -137,13 +140,13 @@ async def _start_worker(limits: Limits) -> _Worker:
                 env={"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "PYTHONUTF8": "1"},
                 start_new_session=True,
             )
-        assert process.stdin is not None, "it was asked for"
+        assert process.stdin is not None, "stdin is a pipe"
         resources.callback(process.stdin.close)
         return _Worker(limits, process, channel, folder, errors, resources.pop_all())
 
 
 def _last_words(errors: BinaryIO, code: int) -> str:
-    """The exit code and type of the error. Its message is left out, because it may quote the file."""
+    """Return the exit code and exception type. The message is omitted, because it may quote the input."""
     size = errors.seek(0, os.SEEK_END)
     errors.seek(max(0, size - _ERROR_MAX_BYTES))
     lines = errors.read().decode(errors="replace").strip().splitlines()

@@ -1,8 +1,8 @@
 """Appends records to the log. An append returns once every in-sync replica has the record.
 
-Each partition has one burst of records under way. Records appended meanwhile wait for its acknowledgement and
+Each partition has one burst of records in flight. Records appended meanwhile wait for its acknowledgement and
 then go out together. So an idle partition sends a record at once, and the busier the brokers are, the more
-records share a request. A fixed linger would be too long for the one and too short for the other.
+records share a request. A fixed linger would be too long when idle and too short under load.
 
 This also distinguishes two kinds of timeout, which librdkafka's Python client does not: a record that still
 waits here was certainly not appended; one that was handed to librdkafka may have been.
@@ -58,7 +58,7 @@ class _Append:
         self.append_ms = 0
 
     def __call__(self, error: KafkaError | None, message: Message) -> None:
-        """Keep the outcome; the thread passes on outcomes in bursts."""
+        """Store the delivery outcome, which the producer's thread passes on in bursts."""
         assert self.client is not None
         if error is None:
             offset = message.offset()
@@ -71,7 +71,7 @@ class _Append:
 
 
 class _Lane:
-    """The appends of one partition: the waiting ones, and how many are under way."""
+    """The appends of one partition: the queued ones, and the number in flight."""
 
     __slots__ = ("last_offset", "partition", "under_way", "waiting")
 
@@ -123,12 +123,12 @@ class Appender:
 
     @property
     def waiting(self) -> tuple[int, int]:
-        """(records, bytes) that are not acknowledged yet."""
+        """The number of records and of bytes that are not acknowledged yet."""
         return self._records, self._bytes
 
-    def refuse(self, why: str) -> None:
+    def refuse(self, reason: str) -> None:
         """Refuse all further records, because the topic was replaced."""
-        self._refusal = why
+        self._refusal = reason
 
     async def close(self) -> None:
         """Send and settle the waiting appends, then close; safe to call twice."""
@@ -157,7 +157,7 @@ class Appender:
         return self._lanes[partition], headers
 
     def _later(self, lane: _Lane) -> None:
-        """Send the lane's records after this iteration of the event loop, together with others from it."""
+        """Send the lane's records after this event loop iteration, so that its appends are batched."""
         if not self._dirty:
             self._loop.call_soon(self._flush)
         self._dirty.add(lane)
@@ -168,13 +168,13 @@ class Appender:
             self._send(lane)
 
     def _send(self, lane: _Lane) -> None:
-        """Hand a burst to librdkafka if none is under way."""
+        """Hand a burst to librdkafka unless one is in flight."""
         if lane.under_way:
             return
         client, now_s = self._client, self._loop.time()
         while lane.waiting and lane.under_way < limits.APPEND_BATCH_MAX:
             append = lane.waiting[0]
-            if append.deadline_s <= now_s:  # the outcome of those before it may come first
+            if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep
                 self._end(append)
             if append.done.done():  # cancelled or timed out
                 self._forget(lane.waiting.popleft())
@@ -200,7 +200,7 @@ class Appender:
             lane.under_way += 1
 
     def _refused(self, append: _Append, client: PolledProducer[_Append], error: KafkaError) -> None:
-        """The client did not accept the record, so it was certainly not sent."""
+        """Fail an append that the client did not accept, and so certainly did not send."""
         problem = of_delivery(error)
         if not isinstance(problem, Rejected):
             problem = Unavailable(f"Kafka's client does not accept the record: {error.str()}")
@@ -234,7 +234,7 @@ class Appender:
                 append.done.set_result(Appended(lane.partition, append.offset, append.append_ms))
 
     def _restarted(self, append: _Append) -> PortError:
-        """The error for offsets that start again: the topic was deleted and created again."""
+        """Refuse further appends because the topic was recreated, and return the error for this one."""
         self.refuse(
             f"partition {append.lane.partition} of {self._topic} gave the offset {append.offset} after "
             f"{append.lane.last_offset}: the topic was replaced; restart once log and ledger are restored"
@@ -252,11 +252,11 @@ class Appender:
 
     def _end(self, append: _Append) -> None:
         """End an overdue append: `Unavailable` if the record was never sent, else `OutcomeUnknown`."""
-        late = f"within {self._timeout_s:g} s"
+        within = f"within {self._timeout_s:g} s"
         if append.client is None:
-            self._resolve(append, Unavailable(f"Kafka accepted no record of the partition {late}"))
+            self._resolve(append, Unavailable(f"Kafka accepted no record of the partition {within}"))
         else:
-            self._resolve(append, OutcomeUnknown(f"Kafka has not acknowledged the record {late}"))
+            self._resolve(append, OutcomeUnknown(f"Kafka has not acknowledged the record {within}"))
 
     def _sweep(self) -> None:
         """End overdue appends."""

@@ -16,7 +16,7 @@ _NEVER: Final = frozenset(
         KafkaError._INVALID_ARG,
     }
 )
-"""Client or broker refuses these before writing anything, and would refuse them again."""
+"""Errors that the client or broker raises before writing anything, and would raise on every retry."""
 
 _SURELY_NOT: Final = frozenset(
     {
@@ -24,12 +24,15 @@ _SURELY_NOT: Final = frozenset(
         KafkaError._UNKNOWN_TOPIC,  # there is no log that could contain it
     }
 )
-"""Nothing was written, and an operator can fix the cause. Missing rights are not listed: they may have been
-withdrawn after a first attempt that succeeded, and before its repetition."""
+"""Errors after which nothing was written, and whose cause an operator can fix.
+
+Authorization errors are not listed: rights may have been withdrawn between a successful first attempt and its
+retry.
+"""
 
 
 START: Final = "start Kafka's brokers: two of three must run"
-"""What to do when too few brokers answer."""
+"""The advice in error messages when too few brokers respond."""
 
 SILENT: Final = frozenset(
     {
@@ -47,12 +50,12 @@ SILENT: Final = frozenset(
 
 
 def of_delivery(error: KafkaError) -> PortError:
-    """Why a record was not acknowledged.
+    """Return the `PortError` for a record that was not acknowledged.
 
     librdkafka knows whether a failed message was ever sent (NOT_PERSISTED or POSSIBLY_PERSISTED), but its
     Python client does not report it, and a timeout can be either. So the outcome is unknown, unless the error
     itself excludes that the record was written. `Appender` recognizes records that it never handed over.
-    A suddenly unknown partition is also unknown: a fenced broker reports none, and the record may have been
+    "Unknown partition" is ambiguous too: a fenced broker reports no partitions, and the record may have been
     sent before.
     """
     if error.code() in _NEVER:
@@ -72,21 +75,21 @@ def is_about_group(error: KafkaError) -> bool:
 
 
 def error_of(exception: KafkaException) -> KafkaError:
-    """The error inside an exception of the client."""
+    """Return the `KafkaError` inside an exception."""
     error = exception.args[0]
     assert isinstance(error, KafkaError)
     return error
 
 
-def unavailable(what: str, exception: KafkaException) -> Unavailable:
-    """The port's error for a failed read or query."""
+def unavailable(context: str, exception: KafkaException) -> Unavailable:
+    """Return the `Unavailable` error for a failed read or query."""
     error = error_of(exception)
     remedy = f"; {START}" if error.code() in SILENT else ""
-    return Unavailable(f"{what}: {error.str()}{remedy}")
+    return Unavailable(f"{context}: {error.str()}{remedy}")
 
 
-def of_topic_change(what: str, exception: KafkaException) -> PortError:
-    """The port's error for a topic that was not created or changed: `Mismatch` if a retry cannot help."""
+def of_topic_change(context: str, exception: KafkaException) -> PortError:
+    """Return the error for a failed topic creation or change: `Mismatch` if a retry cannot help."""
     error = error_of(exception)
     if error.code() in (
         KafkaError.TOPIC_AUTHORIZATION_FAILED,
@@ -94,5 +97,5 @@ def of_topic_change(what: str, exception: KafkaException) -> PortError:
         KafkaError.POLICY_VIOLATION,
         KafkaError.INVALID_CONFIG,
     ):
-        return Mismatch(f"{what} ({error.str()}); ask Kafka's administrator")
-    return unavailable(what, exception)
+        return Mismatch(f"{context} ({error.str()}); ask Kafka's administrator")
+    return unavailable(context, exception)

@@ -113,16 +113,18 @@ class KafkaFeed:
         if self._closed:
             raise Unavailable("the feed is closed")
         if self._client is None:
-            tell = tell_of(self._settings.meters, "facts-publish")
-            self._client = PolledProducer(durable_producer(self._settings), _settle, self._replace, tell)
+            report_statistics = tell_of(self._settings.meters, "facts-publish")
+            self._client = PolledProducer(
+                durable_producer(self._settings), _settle, self._replace, report_statistics
+            )
         client = self._client
         progress = (NEXT_OFFSET, str(next_offset).encode())
         values = [_message_of(fact) for fact in facts] or [None]
         publishing = _Publishing(client, partition, len(values))
         last = len(values) - 1
-        for at, value in enumerate(values):
+        for index, value in enumerate(values):
             headers = [_CONTENT_TYPE] if value is not None else []
-            if at == last:
+            if index == last:
                 headers.append(progress)
             try:
                 client.produce(
@@ -136,7 +138,7 @@ class KafkaFeed:
         self._published[partition] = max(self._published.get(partition, -1), publishing.offset)
 
     async def last_seq(self, partition: int) -> int:
-        """The sequence number of the last published fact; 0 if the topic does not have the partition yet."""
+        """Return the sequence number of the last published fact, or 0 if the partition does not exist yet."""
         if self._closed:
             raise Unavailable("the feed is closed")
         if partition >= self._partitions:
@@ -183,8 +185,8 @@ class KafkaFeed:
         self._growing = asyncio.create_task(self._follow_growth(consumer), name="kafka-feed-growth")
 
     async def _assign(self, consumer: PolledConsumer[list[_Part]], starts: dict[int, int]) -> None:
-        at = [TopicPartition(self._topic, partition, offset) for partition, offset in starts.items()]
-        await consumer.do(lambda client: client.incremental_assign(at))
+        positions = [TopicPartition(self._topic, partition, offset) for partition, offset in starts.items()]
+        await consumer.do(lambda client: client.incremental_assign(positions))
 
     async def _follow_growth(self, consumer: PolledConsumer[list[_Part]]) -> None:
         """Read partitions that are added later too, from their start."""
@@ -223,7 +225,9 @@ class KafkaFeed:
 
 
 def _message_of(fact: NumberedFact) -> bytes | None:
-    """The fact's message. One that Kafka would refuse is left out: subscribers read it from the ledger."""
+    """Encode a fact, or return None if it is too large for Kafka; subscribers then read it from the
+    ledger.
+    """
     value = encode_fact(fact)
     return value if len(value) <= limits.READ_BATCH_MAX_BYTES else None
 

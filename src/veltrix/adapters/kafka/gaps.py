@@ -1,8 +1,8 @@
-"""Offsets without a message.
+"""Skips Kafka offsets that have no message.
 
-Kafka marks the end of a transaction by a record that no consumer gets. Veltrix uses no transactions, but
-another client of the topic may. Such an offset is read as an empty record, which is decided like any other
-that is no command.
+Kafka marks the end of a transaction with a record that no consumer receives. Veltrix uses no transactions,
+but another client of the topic may. Such an offset is read as an empty record, which is handled like any
+other invalid command.
 """
 
 from __future__ import annotations
@@ -21,34 +21,34 @@ _WAIT_S: Final = 5.0
 _CRITICAL: Final = 2
 
 
-async def next_message(settings: KafkaSettings, admin: Admin, at: TopicPartition) -> int:
-    """The first offset from `at` on that has a message, or the end of the partition.
+async def next_message(settings: KafkaSettings, admin: Admin, start: TopicPartition) -> int:
+    """Return the first offset from `start` on that has a message, or the end of the partition.
 
     Raises `Mismatch` if the topic is compacted, because messages may then be lost, and `Unavailable` if no
     broker answers.
     """
-    if "compact" in await admin.cleanup_policy(at.topic):
+    if "compact" in await admin.cleanup_policy(start.topic):
         raise Mismatch(
-            f"record {at.offset} of partition {at.partition} of {at.topic} is missing, and the topic is "
-            "compacted, which removes commands; set cleanup.policy=delete, and restore log and ledger from "
-            "the same time"
+            f"record {start.offset} of partition {start.partition} of {start.topic} is missing, "
+            "and the topic is compacted, which removes commands; set cleanup.policy=delete, "
+            "and restore log and ledger from the same time"
         )
-    return await asyncio.to_thread(_next_message, settings, at)
+    return await asyncio.to_thread(_next_message, settings, start)
 
 
-def _next_message(settings: KafkaSettings, at: TopicPartition) -> int:
+def _next_message(settings: KafkaSettings, start: TopicPartition) -> int:
     client = Consumer(consumer(settings) | {"enable.partition.eof": True, "log_level": _CRITICAL})
     try:
-        client.assign([at])
+        client.assign([start])
         while True:
             message = client.poll(_WAIT_S)
             error = None if message is None else message.error()
             if error is not None and is_about_group(error):
                 continue
             if message is None or (error is not None and error.code() != KafkaError._PARTITION_EOF):
-                raise Unavailable(f"{at.topic} cannot be read: {error or 'no broker answers in time'}")
+                raise Unavailable(f"{start.topic} cannot be read: {error or 'no broker answers in time'}")
             return message.offset() or 0
     except KafkaException as exception:
-        raise Unavailable(f"{at.topic} cannot be read: {exception}") from None
+        raise Unavailable(f"{start.topic} cannot be read: {exception}") from None
     finally:
         client.close()

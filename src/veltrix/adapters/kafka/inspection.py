@@ -1,4 +1,4 @@
-"""Inspects Kafka's brokers for the preflight checks. Returns plain data and judges nothing."""
+"""Collects data about Kafka's brokers, which the preflight checks evaluate."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The result of `inspect_kafka`. `silent`: bootstrap servers that do not answer, and why."""
+    """The result of `inspect_kafka`. `silent` lists the unresponsive bootstrap servers with the reason."""
 
     error: str = ""
     topics: Inspection | None = None
@@ -44,13 +44,17 @@ class Cluster:
 
 async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     """Inspect the cluster, its topics and each broker. Both steps have the same time limit."""
-    reached = await _reached(settings.bootstrap_servers, timeout_s / 2)
-    asked = await asyncio.gather(
-        *(_unanswered(settings, address, why, timeout_s / 2) for address, why in reached)
+    connect_errors = await _reached(settings.bootstrap_servers, timeout_s / 2)
+    request_errors = await asyncio.gather(
+        *(_unanswered(settings, address, reason, timeout_s / 2) for address, reason in connect_errors)
     )
-    silent = tuple((address, why) for (address, _), why in zip(reached, asked, strict=True) if why)
+    silent = tuple(
+        (address, reason)
+        for (address, _), reason in zip(connect_errors, request_errors, strict=True)
+        if reason
+    )
     if len(silent) == len(settings.bootstrap_servers):
-        return Cluster(error="; ".join(f"{address}: {why}" for address, why in silent), silent=silent)
+        return Cluster(error="; ".join(f"{address}: {reason}" for address, reason in silent), silent=silent)
     try:
         async with asyncio.timeout(timeout_s):
             topics = await inspect_topics(settings)
@@ -60,36 +64,36 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
         return Cluster(error=str(error), silent=silent)
     ids = [broker.id for broker in topics.brokers]
     addresses = [f"{broker.host}:{broker.port}" for broker in topics.brokers]
-    reached = await _reached(addresses, timeout_s / 2)
+    connect_errors = await _reached(addresses, timeout_s / 2)
     admin = AdminClient(client(settings) | {"log_level": _CRITICAL})
     nodes = await asyncio.gather(
         *(
-            _node(admin, id_, address, why, timeout_s)
-            for id_, (address, why) in zip(ids, reached, strict=True)
+            _node(admin, id_, address, reason, timeout_s)
+            for id_, (address, reason) in zip(ids, connect_errors, strict=True)
         )
     )
     return Cluster("", topics, tuple(nodes), silent)
 
 
-async def _node(admin: AdminClient, id_: int, address: str, why: str, timeout_s: float) -> Node:
-    if why:
-        return Node(id_, address, why)
+async def _node(admin: AdminClient, id_: int, address: str, reason: str, timeout_s: float) -> Node:
+    if reason:
+        return Node(id_, address, reason)
     resource = ConfigResource(ResourceType.BROKER, str(id_))
     try:
         async with asyncio.timeout(timeout_s):
-            asked = admin.describe_configs([resource], request_timeout=timeout_s)[resource]
-            found = await asyncio.wrap_future(asked)
+            future = admin.describe_configs([resource], request_timeout=timeout_s)[resource]
+            config = await asyncio.wrap_future(future)
     except TimeoutError:
         return Node(id_, address, "did not answer in time")
     except KafkaException as exception:
         return Node(id_, address, error_of(exception).str())
-    return Node(id_, address, "", {name: str(entry.value) for name, entry in found.items()})
+    return Node(id_, address, "", {name: str(entry.value) for name, entry in config.items()})
 
 
-async def _unanswered(settings: KafkaSettings, address: str, why: str, timeout_s: float) -> str:
-    """Why a broker cannot be used; empty if it answers. One that hangs still accepts connections."""
-    if why:
-        return why
+async def _unanswered(settings: KafkaSettings, address: str, reason: str, timeout_s: float) -> str:
+    """Return why a broker is unusable, or "" if it responds. A hung broker still accepts connections."""
+    if reason:
+        return reason
     admin = AdminClient(client(settings) | {"bootstrap.servers": address, "log_level": _CRITICAL})
     try:
         await asyncio.to_thread(admin.list_topics, settings.commands, timeout=timeout_s)
@@ -100,9 +104,15 @@ async def _unanswered(settings: KafkaSettings, address: str, why: str, timeout_s
 
 
 async def _reached(addresses: Iterable[str], timeout_s: float) -> list[tuple[str, str]]:
-    """Each address with the reason why it accepts no connections; empty if it does."""
-    chosen = list(addresses)
-    return list(zip(chosen, await asyncio.gather(*(_knock(each, timeout_s) for each in chosen)), strict=True))
+    """Return each address with the error of a connection attempt, which is empty on success."""
+    address_list = list(addresses)
+    return list(
+        zip(
+            address_list,
+            await asyncio.gather(*(_knock(address, timeout_s) for address in address_list)),
+            strict=True,
+        )
+    )
 
 
 async def _knock(address: str, timeout_s: float) -> str:

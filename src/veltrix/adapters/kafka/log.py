@@ -87,7 +87,7 @@ class KafkaLog:
 
     @property
     def waiting(self) -> tuple[int, int]:
-        """(records, bytes) that were appended but not acknowledged yet."""
+        """The number of records and of bytes that were appended but not acknowledged yet."""
         return (0, 0) if self._appender is None else self._appender.waiting
 
     async def append(self, partition: int, record: Record) -> Appended:
@@ -100,11 +100,11 @@ class KafkaLog:
         return appended
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Records below the high watermark from `offset` on; waits for the first."""
+        """Read records from `offset` up to the high watermark, waiting up to `wait_s` for the first."""
         return await self._reading(partition).read(partition, offset, max_records, wait_s)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(first, next) offsets. For a partition that is being read, those of its last fetch."""
+        """Return the (first, next) offsets. For a partition being read, they are those of the last fetch."""
         return await self._reading(partition).bounds(partition)
 
     async def check(self) -> None:
@@ -118,9 +118,9 @@ class KafkaLog:
         self._checked = (partition + 1) % self._identity.partitions
 
     async def shortage(self) -> str:
-        """Why no partition can take records: too few brokers answer. Empty if enough do.
+        """Return an error message if too few brokers respond for appends to succeed, and otherwise "".
 
-        Their leaders do not tell, as one that is alone still answers questions about offsets.
+        Querying the leaders would not reveal this, because a lone leader still answers offset requests.
         """
         answering, needed = await self._admin.answering(self._brokers), self._settings.min_insync
         if answering >= needed:
@@ -176,36 +176,38 @@ class KafkaLog:
     async def _check_identity(self) -> None:
         """Stop reading and appending for good if this is no longer the log that was opened."""
         cluster_id, brokers = await self._admin.cluster()
-        if len(brokers) >= len(self._brokers):  # one that is down is missing
+        if len(brokers) >= len(self._brokers):  # a broker that is down is not listed
             self._brokers = brokers
         topic = await self._admin.shape(self._topic)
-        was = self._identity
-        found: str | None = None
+        expected = self._identity
+        problem: str | None = None
         if cluster_id != self._cluster_id:
-            found = f"the brokers now belong to cluster {cluster_id}, not to {self._cluster_id}"
+            problem = f"the brokers now belong to cluster {cluster_id}, not to {self._cluster_id}"
         elif not topic.exists:
             self._unseen += 1  # a broker that is starting may not know it yet
             if self._unseen < _UNSEEN_MAX:
                 return
-            found = f"the topic {self._topic} no longer exists"
-        elif topic.topic_id != was.topic_id:
-            found = f"{self._topic} now has the id {topic.topic_id}, not {was.topic_id}: it was replaced"
-        elif topic.partitions < was.partitions:
-            found = f"{self._topic} now has {topic.partitions} partitions, not {was.partitions}"
-        elif topic.partitions > was.partitions and not self._grown:
+            problem = f"the topic {self._topic} no longer exists"
+        elif topic.topic_id != expected.topic_id:
+            problem = (
+                f"{self._topic} now has the id {topic.topic_id}, not {expected.topic_id}: it was replaced"
+            )
+        elif topic.partitions < expected.partitions:
+            problem = f"{self._topic} now has {topic.partitions} partitions, not {expected.partitions}"
+        elif topic.partitions > expected.partitions and not self._grown:
             self._grown = True
             _log.warning(
                 "%s has %d partitions now; restart to use more than %d",
                 self._topic,
                 topic.partitions,
-                was.partitions,
+                expected.partitions,
             )
-        if found is None:
+        if problem is None:
             self._unseen = 0
             return
         self._failed = Mismatch(
-            f"{found}. Stop, restore log and ledger from the same time, and start again; if the log is lost, "
-            "run: veltrix cluster prepare, then veltrix restore --new-log"
+            f"{problem}. Stop, restore log and ledger from the same time, and start again; "
+            "if the log is lost, run: veltrix cluster prepare, then veltrix restore --new-log"
         )
         _log.error("%s", self._failed)
         if self._appender is not None:

@@ -1,7 +1,7 @@
 """Copies a log into an empty topic, with the same bytes, offsets and append times. Used by `veltrix move`.
 
-Normally the brokers set the times of the commands' topic. During the copy the sender sets them. They stay
-afterwards, because Kafka stores the kind of timestamp with each batch.
+Normally the brokers set the timestamps in the command topic, but during the copy the producer does. The
+copied timestamps remain afterwards, because Kafka stores the timestamp type with each batch.
 """
 
 from __future__ import annotations
@@ -42,21 +42,21 @@ class LogCopy:
         self._spoiled: str = ""
 
     async def ends(self) -> tuple[dict[int, int], dict[int, int]]:
-        """The next offset of each partition, in the topics of commands and facts."""
-        found = []
+        """Return the next offset of each partition, for the command topic and the fact topic."""
+        end_offsets = []
         for name in (self._topic, self._settings.facts):
             topic = await self._admin.shape(name)
             if not topic.exists:
                 raise Mismatch(f"topic {name} does not exist; create it with `veltrix cluster prepare`")
-            found.append(await self._admin.offsets(name, range(topic.partitions), end=True))
-        return found[0], found[1]
+            end_offsets.append(await self._admin.offsets(name, range(topic.partitions), end=True))
+        return end_offsets[0], end_offsets[1]
 
     async def begin(self) -> None:
         """Make the topic accept the sender's timestamps."""
         await self._set({_TYPE: "CreateTime", _AHEAD: _ANY_MS})
 
     async def append(self, partition: int, records: Sequence[LogRecord]) -> None:
-        """Append records at their own offsets. Raises `Mismatch` if they got other ones."""
+        """Append records. Raises `Mismatch` if Kafka assigns other offsets or timestamps than they have."""
         await asyncio.to_thread(self._append, partition, records)
 
     async def end(self) -> None:
@@ -74,8 +74,8 @@ class LogCopy:
         await asyncio.sleep(_MARGIN_S)  # brokers report settings a moment before they apply them
 
     async def _stands(self, config: dict[str, str]) -> bool:
-        found = (await self._admin.topics([self._topic]))[self._topic].settings
-        return all(found.get(key) == value for key, value in config.items())
+        current = (await self._admin.topics([self._topic]))[self._topic].settings
+        return all(current.get(key) == value for key, value in config.items())
 
     def _append(self, partition: int, records: Sequence[LogRecord]) -> None:
         waiting = {record.offset: record for record in records}
@@ -100,10 +100,10 @@ class LogCopy:
             if record.reply_to:
                 headers.append((REPLY_TO, record.reply_to.encode()))
             self._produce(partition, record, headers, delivered)
-        left = self._producer.flush(_SEND_S)
+        unsent = self._producer.flush(_SEND_S)
         if self._spoiled:
             raise Mismatch(self._spoiled)
-        if left or waiting:
+        if unsent or waiting:
             raise Unavailable(f"Kafka did not acknowledge {len(waiting)} records in time; move again")
 
     def _produce(

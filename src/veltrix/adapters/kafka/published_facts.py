@@ -1,4 +1,4 @@
-"""Reads what the topic of facts already contains, with a separate consumer. For checks after a take-over."""
+"""Reads already published facts with a separate consumer, for the checks after a partition take-over."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Tail:
     """Finds the last published facts with one client and one thread for all callers.
 
     A process that takes over partitions asks for all of them at once, and again while brokers are slow.
-    A separate client for each question, with its threads and connections, would overload a busy machine.
+    A separate client for each request, with its threads and connections, would overload a busy machine.
     """
 
     def __init__(self, settings: KafkaSettings, admin: Admin) -> None:
@@ -37,32 +37,32 @@ class Tail:
         self._asking = 0
 
     async def last_seq(self, partition: int) -> int:
-        """The greatest sequence number in a partition of the facts' topic; 0 if it has no facts."""
+        """Return the greatest sequence number in a partition of the fact topic, or 0 if it has no facts."""
         low, high = await self._admin.bounds(self._settings.facts, partition)
-        back = _BACK
+        lookback = _BACK
         loop = asyncio.get_running_loop()
         self._asking += 1
         try:
             while high > low:
-                start = max(low, high - back)
-                found = await loop.run_in_executor(self._thread, self._last_of, partition, start, high)
-                if found or start == low:
-                    return found
-                back *= 16
+                start = max(low, high - lookback)
+                seq = await loop.run_in_executor(self._thread, self._last_of, partition, start, high)
+                if seq or start == low:
+                    return seq
+                lookback *= 16
             return 0
-        finally:  # also after a cancellation, when the thread may never handle the question
+        finally:  # also after a cancellation, when the thread may never handle the request
             self._asking -= 1
             if not self._asking:
                 self._end_later()
 
     def close(self) -> None:
-        """Accept no more questions; safe to call twice."""
+        """Accept no more requests; safe to call twice."""
         self._end_later()
         self._thread.shutdown(wait=False)
 
     def _end_later(self) -> None:
-        """Let the thread close the client after the questions that it already has."""
-        with suppress(RuntimeError):  # it is closed
+        """Let the thread close the client after the requests that are already queued."""
+        with suppress(RuntimeError):  # the executor is shut down
             self._thread.submit(self._end)
 
     def _last_of(self, partition: int, start: int, end: int) -> int:
@@ -84,7 +84,7 @@ class Tail:
 
 
 async def published_facts(settings: KafkaSettings, partition: int, after_seq: int) -> dict[int, bytes]:
-    """The facts of a partition past `after_seq` as they were published, by sequence number."""
+    """Return a partition's published facts after `after_seq`, encoded, by sequence number."""
     low, high = await Admin.shared(settings).bounds(settings.facts, partition)
     if high == low:
         return {}
@@ -107,7 +107,7 @@ def _facts_of(
 
 
 def _facts(client: Consumer, topic: str, partition: int, start: int, end: int) -> Iterator[tuple[int, bytes]]:
-    """(sequence number, bytes) of the facts at these offsets of the topic."""
+    """Yield the sequence number and bytes of each fact between these offsets."""
     for message in _messages(client, topic, partition, start, end):
         value = message.value()
         if value:
@@ -128,7 +128,7 @@ def _messages(client: Consumer, topic: str, partition: int, start: int, end: int
             error = message.error()
             if error is not None and is_about_group(error):
                 continue
-            if message.partition() != partition:  # left over from the previous question
+            if message.partition() != partition:  # left over from the previous request
                 continue
             if error is not None and error.code() == KafkaError._PARTITION_EOF:
                 return  # the last offsets have no message: see gaps.py

@@ -20,8 +20,8 @@ _BEHIND_MAX_BYTES: Final = 8 * 1024 * 1024
 class Window:
     """Consecutive records of one partition, from `start` up to `next_offset`.
 
-    `known_end`: the partition has records up to here. `gaps`: how often records were missing. `searched`: the
-    offset whose message was last searched because it did not arrive.
+    The partition is known to have records up to `known_end`. `gaps` counts consecutive fetches with missing
+    records. `searched` is the last offset that was looked up because its message did not arrive.
     """
 
     def __init__(self, partition: int, offset: int, known_end: int, first: int) -> None:
@@ -47,47 +47,51 @@ class Window:
         return not self.dropped and self.start <= offset <= self.next_offset
 
     def take(self, records: list[LogRecord]) -> bool:
-        """Add records and skip known ones; False if there is a gap before them."""
+        """Add fetched records, skipping duplicates. Return False if there is a gap."""
         if records[0].offset != self.next_offset:
             records = [record for record in records if record.offset >= self.next_offset]
         if not records:
             return True
         if records[0].offset != self.next_offset:
             return False
-        whole = records[-1].offset - records[0].offset + 1 == len(records)
-        if not whole:
-            records = [each for at, each in enumerate(records) if each.offset == self.next_offset + at]
+        is_contiguous = records[-1].offset - records[0].offset + 1 == len(records)
+        if not is_contiguous:
+            records = [
+                record
+                for position, record in enumerate(records)
+                if record.offset == self.next_offset + position
+            ]
         self._records += records
         self._bytes_ahead += sum(len(record.value) for record in records)
         self.next_offset += len(records)
         self.gaps = 0
         self.wake()
-        return whole
+        return is_contiguous
 
     def fill(self, offset: int) -> None:
-        """Add an empty record for each offset before this one, because they have no message."""
+        """Add an empty record for each missing offset before `offset`, because these have no message."""
         now_ms = time.time_ns() // 1_000_000
         missing = range(self.next_offset, offset)
-        self._records += [LogRecord(each, now_ms, b"") for each in missing]
+        self._records += [LogRecord(missing_offset, now_ms, b"") for missing_offset in missing]
         self.next_offset += len(missing)
         self.wake()
 
     def page(self, offset: int, max_records: int) -> tuple[list[LogRecord], bool]:
-        """Records from `offset` on, limited in number and bytes, and whether a limit ended the page."""
+        """Return records from `offset` on, and whether the count or size limit ended the page."""
         index = offset - self.start
-        found = self._records[index : index + max_records]
+        records = self._records[index : index + max_records]
         size = 0
-        for at, record in enumerate(found):
+        for position, record in enumerate(records):
             size += len(record.value)
-            if size > limits.READ_BATCH_MAX_BYTES and at:
-                return found[:at], True
-        return found, len(found) == max_records
+            if size > limits.READ_BATCH_MAX_BYTES and position:
+                return records[:position], True
+        return records, len(records) == max_records
 
     def passed(self, offset: int) -> None:
-        """A reader has read everything before `offset`."""
+        """Record that everything before `offset` was read, and evict old records."""
         if offset > self._read_offset:
-            run = islice(self._records, self._read_offset - self.start, offset - self.start)
-            size = sum(len(record.value) for record in run)
+            newly_read = islice(self._records, self._read_offset - self.start, offset - self.start)
+            size = sum(len(record.value) for record in newly_read)
             self._bytes_ahead -= size
             self._bytes_behind += size
             self._read_offset = offset

@@ -29,7 +29,7 @@ _STUCK_S: Final = 3.0
 _FETCH_S: Final = 5.0
 """How long to wait for records that exist."""
 _GAP_S: Final = 1.0
-"""How long to wait for them before looking whether they are messages at all."""
+"""How long to wait for records before checking whether their offsets have messages at all."""
 _FRESH_S: Final = 2.0
 _FORGOTTEN_S: Final = 60.0
 _GAPS_MAX: Final = 3
@@ -48,15 +48,15 @@ class Reader:
         partitions: int,
         on_suspicion: Callable[[], None],
     ) -> None:
-        """`on_suspicion` is called when a read suggests that the topic has changed."""
+        """Create the reader. `on_suspicion` is called when a read suggests that the topic has changed."""
         self._settings = settings
         self._admin = admin
         self._topic = topic
         self._partitions = partitions
         self._loop = asyncio.get_running_loop()
-        tell = tell_of(settings.meters, "log-read")
+        report_statistics = tell_of(settings.meters, "log-read")
         self._client = PolledConsumer(
-            consumer(settings), _convert, self._receive, self._went_down, tell, self._begin_anew
+            consumer(settings), _convert, self._receive, self._went_down, report_statistics, self._begin_anew
         )
         self._windows: dict[int, Window] = {}
         self._assigned: set[int] = set()
@@ -68,36 +68,36 @@ class Reader:
         self._on_suspicion = on_suspicion
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Records from `offset` on; waits for the first one."""
+        """Return records from `offset` on, waiting up to `wait_s` for the first."""
         deadline_s = self._loop.time() + wait_s
-        asked = False
+        has_bounds = False
         while True:
             window = await self._window(partition, offset)
-            found, whole = window.page(offset, max_records)
-            if not whole and offset + len(found) < window.known_end and not window.paused:
-                found = await self._fill(window, offset, max_records)
-            if found:
-                window.passed(found[-1].offset + 1)
+            records, is_full = window.page(offset, max_records)
+            if not is_full and offset + len(records) < window.known_end and not window.paused:
+                records = await self._fill(window, offset, max_records)
+            if records:
+                window.passed(records[-1].offset + 1)
                 if window.paused and window.roomy:
                     self._pause(window, paused=False)
-                return found
+                return records
             if window.dropped:
                 continue
-            left_s = deadline_s - self._loop.time()
+            remaining_s = deadline_s - self._loop.time()
             if (
-                wait_s <= 0 and not asked
+                wait_s <= 0 and not has_bounds
             ):  # without waiting, return at least what was acknowledged before this call
                 _, window.known_end = await self.ask_bounds(partition)
-                asked = True
-            elif left_s <= 0:
+                has_bounds = True
+            elif remaining_s <= 0:
                 if self._down is not None:  # an empty partition, or unreachable brokers?
                     await self.ask_bounds(partition)
                 return []
             else:
-                await window.wait(left_s)
+                await window.wait(remaining_s)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(first, next) offsets: from the last fetch if the partition is being read, else current ones."""
+        """Return the (first, next) offsets: cached if the partition is being read, else from its leader."""
         window = self._windows.get(partition)
         now_s = self._loop.time()
         if window is None or window.dropped or window.paused or now_s - window.read_s > _FRESH_S:
@@ -106,7 +106,7 @@ class Reader:
         return window.first, max(window.next_offset, window.known_end)
 
     async def ask_bounds(self, partition: int) -> tuple[int, int]:
-        """(first, next) offsets, from the partition's leader."""
+        """Request the (first, next) offsets from the partition's leader."""
         self._check(partition)
         first, end = await self._admin.bounds(self._topic, partition)
         self._down = None
@@ -116,7 +116,7 @@ class Reader:
         return first, end
 
     def appended(self, partition: int, offset: int) -> None:
-        """An append of this process was acknowledged, so the partition has at least this offset."""
+        """Record that an append at `offset` was acknowledged, so that reads wait for this record."""
         window = self._windows.get(partition)
         if window is not None and window.known_end <= offset:
             window.known_end = offset + 1
@@ -132,7 +132,7 @@ class Reader:
                 self._spawn(self._unassign(partition))
 
     async def check_progress(self) -> None:
-        """Assign partitions again whose existing records do not arrive."""
+        """Reassign partitions that have further records but deliver none."""
         before = {window: window.next_offset for window in self._windows.values() if not window.paused}
         for window in before:
             _, window.known_end = await self.ask_bounds(window.partition)
@@ -162,7 +162,7 @@ class Reader:
         assert 0 <= partition < self._partitions
 
     async def _window(self, partition: int, offset: int) -> Window:
-        """The window for a read at `offset`; creates one if needed."""
+        """Return the window for a read at `offset`, creating one if needed."""
         while True:
             self._check(partition)
             window = self._windows.get(partition)
@@ -180,8 +180,9 @@ class Reader:
         first, end = await self.ask_bounds(partition)
         if not first <= offset <= end:
             self._on_suspicion()
-            wrong = LogBehind if offset > end else Mismatch  # a leader that was cut off may lag for a while
-            raise wrong(
+            # A leader that was cut off may lag for a while.
+            error_type = LogBehind if offset > end else Mismatch
+            raise error_type(
                 f"partition {partition} of {self._topic} holds the offsets {first} to {end}, not {offset}; "
                 "log and ledger do not belong together, restore both from the same time"
             )
@@ -200,7 +201,7 @@ class Reader:
 
     async def _fetch(self, partition: int, offset: int) -> None:
         """Let the consumer fetch the partition from this offset on."""
-        at = TopicPartition(self._topic, partition, offset)
+        position = TopicPartition(self._topic, partition, offset)
         paused = partition in self._paused
         self._paused.discard(partition)
 
@@ -208,10 +209,10 @@ class Reader:
             if partition in self._assigned:
                 consumer.incremental_unassign([TopicPartition(self._topic, partition)])
                 self._assigned.discard(partition)
-            consumer.incremental_assign([at])
+            consumer.incremental_assign([position])
             self._assigned.add(partition)
             if paused:  # a pause survives a new assignment
-                consumer.resume([at])
+                consumer.resume([position])
 
         await self._do(assign)
 
@@ -219,30 +220,30 @@ class Reader:
         async with self._assigning[partition]:
             if partition not in self._windows and partition in self._assigned:
                 self._assigned.discard(partition)
-                gone = [TopicPartition(self._topic, partition)]
-                await self._do(lambda consumer: consumer.incremental_unassign(gone))
+                partitions = [TopicPartition(self._topic, partition)]
+                await self._do(lambda consumer: consumer.incremental_unassign(partitions))
 
     async def _fill(self, window: Window, offset: int, max_records: int) -> list[LogRecord]:
         """Wait for records that exist and are being fetched."""
         deadline_s = self._loop.time() + _FETCH_S
         while True:
             self._check(window.partition)
-            found, whole = window.page(offset, max_records)
-            if whole or offset + len(found) >= window.known_end or window.paused or window.dropped:
-                return found
-            left_s = deadline_s - self._loop.time()
-            if left_s <= 0:
-                if found:
-                    return found
+            records, is_full = window.page(offset, max_records)
+            if is_full or offset + len(records) >= window.known_end or window.paused or window.dropped:
+                return records
+            remaining_s = deadline_s - self._loop.time()
+            if remaining_s <= 0:
+                if records:
+                    return records
                 self._drop(window)  # the next read starts with a new window
                 raise Unavailable(f"record {offset} of partition {window.partition} cannot be read now")
-            if left_s > _FETCH_S - _GAP_S:
-                await window.wait(left_s - _FETCH_S + _GAP_S)
+            if remaining_s > _FETCH_S - _GAP_S:
+                await window.wait(remaining_s - _FETCH_S + _GAP_S)
             else:
                 if window.searched != window.next_offset:
                     window.searched = window.next_offset
                     self._spawn(self._search(window))
-                await window.wait(left_s)
+                await window.wait(remaining_s)
 
     def _receive(self, burst: _Burst) -> None:
         """Sort a burst from the consumer's thread into the windows."""
@@ -275,17 +276,17 @@ class Reader:
                 window.drop(error)
 
     async def _search(self, window: Window) -> None:
-        """Look whether records that do not arrive exist at all."""
-        with suppress(Unavailable):  # a broker is away, and the reader waits for it anyway
+        """Check whether overdue offsets have no message, and fill the gap if so."""
+        with suppress(Unavailable):  # a broker is down, and the reader waits for it anyway
             await self._fill_gap(window)
 
     async def _fill_gap(self, window: Window) -> bool:
         """Add empty records for offsets that have no message. Returns whether there were any."""
-        at = TopicPartition(self._topic, window.partition, window.next_offset)
-        following = await next_message(self._settings, self._admin, at)
-        if window.dropped or following <= at.offset or window.next_offset != at.offset:
-            return window.next_offset != at.offset
-        window.fill(following)
+        position = TopicPartition(self._topic, window.partition, window.next_offset)
+        next_offset = await next_message(self._settings, self._admin, position)
+        if window.dropped or next_offset <= position.offset or window.next_offset != position.offset:
+            return window.next_offset != position.offset
+        window.fill(next_offset)
         return True
 
     def _failed(self, partition: int, error: KafkaError) -> None:
@@ -309,17 +310,19 @@ class Reader:
             self._paused.add(window.partition)
         else:
             self._paused.discard(window.partition)
-        at = [TopicPartition(self._topic, window.partition)]
+        partitions = [TopicPartition(self._topic, window.partition)]
 
-        async def tell() -> None:
-            if paused and window.dropped:  # a new window has its place, and nothing would resume it
+        async def update_consumer() -> None:
+            if paused and window.dropped:  # a new window replaced it, and nothing would resume it
                 return
             try:
-                await self._do(lambda consumer: consumer.pause(at) if paused else consumer.resume(at))
+                await self._do(
+                    lambda consumer: consumer.pause(partitions) if paused else consumer.resume(partitions)
+                )
             except Unavailable:
                 self._drop(window)
 
-        self._spawn(tell())
+        self._spawn(update_consumer())
 
     async def _do(self, action: Callable[[Consumer], None]) -> None:
         try:
@@ -328,7 +331,7 @@ class Reader:
             raise Unavailable(f"the log cannot be read: {error}") from error
 
     def _begin_anew(self) -> None:
-        """A new client does not know about pauses: assign partitions again when they are read."""
+        """Drop all windows and assignments, because a new client does not know which were paused."""
         for window in list(self._windows.values()):
             self._drop(window)
         self._paused.clear()
@@ -374,7 +377,7 @@ def _convert(messages: list[Message]) -> _Burst:
 
 
 def _text(value: str | bytes | None) -> str:
-    """A header's value. Invalid bytes are replaced, because no decision depends on headers."""
+    """Decode a header's value. Invalid bytes are replaced, because no decision depends on headers."""
     if isinstance(value, str):
         return value
     return (value or b"").decode(errors="replace")

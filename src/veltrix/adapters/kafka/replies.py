@@ -52,10 +52,10 @@ class KafkaReplies:
 
     @classmethod
     async def open(cls, settings: KafkaSettings, *, slot: int | None) -> KafkaReplies:
-        """Open it. With a slot, it returns once a test reply to this process's own address has arrived.
+        """Open the reply channel. With a slot, wait until a test reply to this process has arrived.
 
-        Without one it only sends. Raises `Mismatch` when the topic or its partition for the slot does not
-        exist, `Unavailable` when the brokers cannot be reached or do not deliver the test reply.
+        Without a slot the channel only sends. Raises `Mismatch` if the topic or the slot's partition does not
+        exist, and `Unavailable` if the brokers cannot be reached or do not deliver the test reply.
         """
         admin = Admin.shared(settings)
         topic = await admin.made(settings.replies)
@@ -76,14 +76,14 @@ class KafkaReplies:
 
     @property
     def address(self) -> str:
-        """Slot and incarnation. The incarnation tells this process from earlier ones with the same slot."""
+        """The slot and a random id (incarnation) that tells this process from the slot's earlier users."""
         assert self._slot is not None, "only a process with a slot has an address"
         return f"{self._slot}.{self._incarnation.decode()}"
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
-        place = self._place(reply_to)
-        if place is not None:
-            self._produce(*place, VERSION + _encoder.encode(replies))
+        destination = self._place(reply_to)
+        if destination is not None:
+            self._produce(*destination, VERSION + _encoder.encode(replies))
 
     def listen(self, receive: Callable[[Sequence[Reply]], None]) -> None:
         self._receive = receive
@@ -104,8 +104,8 @@ class KafkaReplies:
             tell_of(self._settings.meters, "replies-listen"),
         )
         self._consumer = consumer
-        at = [TopicPartition(self._topic, slot, offset)]
-        await consumer.do(lambda client: client.assign(at))
+        positions = [TopicPartition(self._topic, slot, offset)]
+        await consumer.do(lambda client: client.assign(positions))
         try:
             async with asyncio.timeout(_PROBE_S):
                 while not self._probed.is_set():
@@ -122,13 +122,13 @@ class KafkaReplies:
             ) from None
 
     def _place(self, reply_to: str) -> tuple[int, bytes] | None:
-        """(partition, incarnation) of an address; None if it is invalid."""
+        """Parse an address into (partition, incarnation), or return None if it is invalid."""
         if reply_to not in self._places:
             if len(self._places) >= _PLACES_KEPT:
                 self._places.clear()
             slot, _, incarnation = reply_to.partition(".")
-            known = slot.isascii() and slot.isdecimal() and len(slot) < 8 and int(slot) < self._partitions
-            self._places[reply_to] = (int(slot), incarnation.encode(errors="replace")) if known else None
+            is_valid = slot.isascii() and slot.isdecimal() and len(slot) < 8 and int(slot) < self._partitions
+            self._places[reply_to] = (int(slot), incarnation.encode(errors="replace")) if is_valid else None
         return self._places[reply_to]
 
     def _produce(self, partition: int, incarnation: bytes, value: bytes) -> None:
@@ -139,12 +139,12 @@ class KafkaReplies:
             _log.debug("a reply is dropped: %s", error)
 
     def _convert(self, messages: list[Message]) -> list[bytes]:
-        """The messages for this incarnation."""
-        mine = self._incarnation
+        """Return the values of the messages that are addressed to this incarnation."""
+        incarnation = self._incarnation
         return [
             message.value() or b""
             for message in messages
-            if message.error() is None and message.key() == mine
+            if message.error() is None and message.key() == incarnation
         ]
 
     def _hand_out(self, values: list[bytes]) -> None:
@@ -161,8 +161,10 @@ class KafkaReplies:
                 _log.exception("a receiver of replies raised")
 
     def _new_client(self) -> PolledProducer[object]:
-        tell = tell_of(self._settings.meters, "replies-send")
-        return PolledProducer(hasty_producer(self._settings), lambda delivered: None, self._replace, tell)
+        report_statistics = tell_of(self._settings.meters, "replies-send")
+        return PolledProducer(
+            hasty_producer(self._settings), lambda delivered: None, self._replace, report_statistics
+        )
 
     def _replace(self, client: PolledProducer[object]) -> None:
         if client is self._client and not self._closed:

@@ -59,12 +59,14 @@ class KafkaSettings:
 _PROTOCOLS: Final = {"plaintext": "PLAINTEXT", "tls": "SSL", "sasl": "SASL_PLAINTEXT", "sasl+tls": "SASL_SSL"}
 _NOTICED_MS: Final = 3_000
 _TOGETHER_MS: Final = 0.2
-"""Sends records that are handed over together in one request, instead of waking librdkafka for each.
-`Appender` gathers records for longer, because it knows what is under way."""
+"""Just long enough that records produced together share a request, instead of each waking librdkafka.
+
+`Appender` does the longer batching, because it knows what is in flight.
+"""
 
 
 def client(settings: KafkaSettings) -> Config:
-    """The configuration of every client: addresses, credentials, and when to give up a silent broker."""
+    """Return the configuration common to all clients: addresses, credentials and timeouts."""
     config: Config = {
         "bootstrap.servers": ",".join(settings.bootstrap_servers),
         "client.id": settings.client_id,
@@ -100,7 +102,7 @@ def client(settings: KafkaSettings) -> Config:
 
 
 def durable_producer(settings: KafkaSettings) -> Config:
-    """A producer whose acknowledged messages are on every in-sync replica, once and in order."""
+    """Configure a producer whose acknowledged messages are on every in-sync replica, once and in order."""
     return client(settings) | {
         "acks": "all",
         "enable.idempotence": True,
@@ -113,7 +115,7 @@ def durable_producer(settings: KafkaSettings) -> Config:
 
 
 def hasty_producer(settings: KafkaSettings) -> Config:
-    """A producer of best-effort messages: one replica is enough, and delayed messages are dropped."""
+    """Configure a producer for which one replica is enough, and which drops delayed messages."""
     return client(settings) | {
         "acks": 1,
         "message.timeout.ms": 2_000,
@@ -125,7 +127,7 @@ def hasty_producer(settings: KafkaSettings) -> Config:
 
 
 def consumer(settings: KafkaSettings) -> Config:
-    """A consumer with explicit partitions and offsets: no group, no commits, no default offset."""
+    """Configure a consumer with explicit partitions and offsets: no group, commits or default offset."""
     return client(settings) | {
         "group.id": f"{settings.client_id}-no-group",  # librdkafka requires one; see `is_about_group`
         "enable.auto.commit": False,
@@ -146,5 +148,5 @@ def consumer(settings: KafkaSettings) -> Config:
 
 
 def tailing_consumer(settings: KafkaSettings) -> Config:
-    """A consumer of best-effort messages: if its offset is gone, it continues at the end."""
+    """Configure a best-effort consumer, which continues at the end if its offset no longer exists."""
     return consumer(settings) | {"auto.offset.reset": "latest", "fetch.wait.max.ms": 500}

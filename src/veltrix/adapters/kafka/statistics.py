@@ -18,10 +18,10 @@ Tell = Callable[[ClientFigures], None]
 
 
 class KafkaMeters(Protocol):
-    """Called on the event loop; must not block and must not raise."""
+    """A receiver of client statistics. It is called on the event loop, and must not block or raise."""
 
     def kafka_client(self, client: str, figures: ClientFigures) -> None:
-        """The latest figures of one client of this process."""
+        """Record the latest statistics of one client of this process."""
         ...
 
 
@@ -60,7 +60,7 @@ _US: Final = 1_000_000
 def figures_of(text: str) -> ClientFigures:
     """Read a report of librdkafka. Brokers are identified by number; bootstrap addresses are left out.
     librdkafka itself soon leaves out a broker that died."""
-    found = _decode(text)
+    report = _decode(text)
     brokers = {
         str(broker.nodeid): BrokerFigures(
             None if broker.state == "INIT" else broker.state == "UP",
@@ -70,20 +70,20 @@ def figures_of(text: str) -> ClientFigures:
             broker.req_timeouts,
             broker.txretries,
         )
-        for broker in found.brokers.values()
+        for broker in report.brokers.values()
         if broker.nodeid >= 0
     }
     return ClientFigures(
-        found.msg_cnt,
-        found.msg_size,
-        found.txmsgs,
-        found.tx_bytes,
-        found.rxmsgs,
-        found.rx_bytes,
+        report.msg_cnt,
+        report.msg_size,
+        report.txmsgs,
+        report.tx_bytes,
+        report.rxmsgs,
+        report.rx_bytes,
         brokers,
     )
 
 
 def tell_of(meters: KafkaMeters | None, client: str) -> Tell | None:
-    """The callback for this client's figures; None if there are no meters."""
+    """Return the callback that passes this client's statistics to `meters`, or None without meters."""
     return None if meters is None else partial(meters.kafka_client, client)

@@ -27,10 +27,10 @@ _SAID_AGAIN_S: Final = 10.0
 
 
 class _Seldom(logging.Filter):
-    """Limits how often librdkafka logs a line of each kind; a reconnecting client writes many a second.
+    """Limits how often librdkafka logs each kind of line; a reconnecting client writes many per second.
 
-    What librdkafka logs as an error, such as a missing broker, it handles itself, so it becomes a warning.
-    Messages about brokers that have just started are dropped.
+    librdkafka recovers from its errors, such as a missing broker, so they are lowered to warnings. Messages
+    about retries are lowered to info.
     """
 
     def __init__(self) -> None:
@@ -40,13 +40,13 @@ class _Seldom(logging.Filter):
     def filter(self, record: logging.LogRecord) -> bool:
         """Whether no line with the same first word was logged recently."""
         kind = record.getMessage().partition(" ")[0]
-        said_s = self._said_s.get(kind)
-        if said_s is not None and record.created - said_s < _SAID_AGAIN_S:
+        logged_s = self._said_s.get(kind)
+        if logged_s is not None and record.created - logged_s < _SAID_AGAIN_S:
             return False
         self._said_s[kind] = record.created
-        most = logging.INFO if record.getMessage().endswith("retrying") else logging.WARNING
-        if record.levelno > most:
-            record.levelno, record.levelname = most, logging.getLevelName(most)
+        max_level = logging.INFO if record.getMessage().endswith("retrying") else logging.WARNING
+        if record.levelno > max_level:
+            record.levelno, record.levelname = max_level, logging.getLevelName(max_level)
         return True
 
 
@@ -55,7 +55,7 @@ _librdkafka.addFilter(_Seldom())
 POLL_S: Final = 0.1
 """Longest wait of a producer's thread in C, and so the time that closing takes."""
 CONSUMER_POLL_S: Final = 0.05
-"""The same for a consumer's thread, and so the time that an assignment takes without messages."""
+"""Longest wait of a consumer's thread in C, and so the time that an assignment takes without messages."""
 _IDLE_POLL_S: Final = 1.0
 BURST_MAX: Final = 5_000
 _BURSTS_PENDING: Final = 4
@@ -80,7 +80,7 @@ class PolledProducer(Generic[T]):
         config: Config,
         settle: Callable[[list[T]], None],
         fatal: Callable[[PolledProducer[T]], None],
-        tell: Tell | None = None,
+        report: Tell | None = None,
     ) -> None:
         self.delivered: list[T] = []
         self._loop = asyncio.get_running_loop()
@@ -89,7 +89,7 @@ class PolledProducer(Generic[T]):
         self._began_s = self._loop.time()
         self._stopping = False
         self._producer: Producer | None = Producer(
-            config | _statistics_config(self._loop, tell), logger=_librdkafka
+            config | _statistics_config(self._loop, report), logger=_librdkafka
         )
         self.produce: Callable[..., None] = self._producer.produce
         self._ended = self._loop.create_future()
@@ -97,12 +97,12 @@ class PolledProducer(Generic[T]):
         self._thread.start()
 
     async def close(self) -> None:
-        """Give up messages that are under way; their callbacks get an error first. Safe to call twice."""
+        """Abandon the messages in flight, and wait until their callbacks got an error. Safe to call twice."""
         self._stopping = True
         await asyncio.shield(self._ended)
 
     def retire(self) -> None:
-        """Give up messages that are under way, and end once their callbacks were called."""
+        """Abandon the messages in flight and stop the thread, without waiting for it."""
         self._stopping = True
 
     def _run(self) -> None:
@@ -139,12 +139,12 @@ class PolledProducer(Generic[T]):
             _call(self._loop, self._settle, burst)
 
     def told(self, error: KafkaError | None, _: Message) -> None:
-        """The callback for messages whose sender does not wait for the outcome."""
+        """Handle the delivery report of a message whose sender does not wait for the outcome."""
         if error is not None:
             self.failed(error)
 
     def failed(self, error: KafkaError) -> None:
-        """Message callbacks report a failure here."""
+        """Request a new producer if a message timed out although the leaders should be known by now."""
         if error.code() == KafkaError._MSG_TIMED_OUT and self._loop.time() - self._began_s > _OLD_S:
             _call(self._loop, self._fatal, self)
 
@@ -168,7 +168,7 @@ class PolledConsumer(Generic[T]):
         convert: Callable[[list[Message]], T],
         receive: Callable[[T], None],
         down: Callable[[KafkaError], None],
-        tell: Tell | None = None,
+        report: Tell | None = None,
         renewed: Callable[[], None] = lambda: None,
     ) -> None:
         self._loop = asyncio.get_running_loop()
@@ -183,7 +183,7 @@ class PolledConsumer(Generic[T]):
         self._assigned = False
         self._ended = self._loop.create_future()
         self._config = (
-            config | {"error_cb": self._on_error} | _statistics_config(self._loop, tell, self._look)
+            config | {"error_cb": self._on_error} | _statistics_config(self._loop, report, self._look)
         )
         self._consumer: Consumer | None = Consumer(self._config, logger=_librdkafka)
         self._thread = threading.Thread(target=self._run, name="kafka-consumer", daemon=True)
@@ -238,22 +238,22 @@ class PolledConsumer(Generic[T]):
             _call(self._loop, _resolve, self._ended)
 
     def _look(self, figures: ClientFigures) -> None:
-        """Check the client's report: a consumer that reads needs a connection to a leader."""
+        """Count consecutive reports in which a consumer with partitions has no broker connection."""
         connected = any(broker.up for broker in figures.brokers.values())
         self._deaf = 0 if connected or not self._assigned else self._deaf + 1
 
-    def _renew(self, deaf: Consumer) -> Consumer:
+    def _renew(self, old: Consumer) -> Consumer:
         """Replace the client by a new one with the same partitions."""
         self._deaf = 0
-        assigned = deaf.assignment()
-        for partition, reached in zip(assigned, deaf.position(assigned), strict=True):
-            if reached.offset >= 0:
-                partition.offset = reached.offset
+        assigned = old.assignment()
+        for partition, position in zip(assigned, old.position(assigned), strict=True):
+            if position.offset >= 0:
+                partition.offset = position.offset
             elif partition.offset < 0:
                 partition.offset = OFFSET_END
         consumer = Consumer(self._config, logger=_librdkafka)
         consumer.incremental_assign(assigned)
-        deaf.close()
+        old.close()
         _call(self._loop, self._renewed)
         return consumer
 
@@ -279,13 +279,13 @@ class PolledConsumer(Generic[T]):
 
 
 def _statistics_config(
-    loop: asyncio.AbstractEventLoop, tell: Tell | None, look: Tell | None = None
+    loop: asyncio.AbstractEventLoop, report: Tell | None, look: Tell | None = None
 ) -> Config:
-    """Makes a client report its statistics: `look` is called in its thread, `tell` on the event loop."""
-    if tell is None and look is None:
+    """Return the config for statistics: `inspect` runs in the client's thread, `report` on the event loop."""
+    if report is None and look is None:
         return {}
 
-    def told(text: str) -> None:
+    def on_statistics(text: str) -> None:
         try:
             figures = figures_of(text)
         except Exception:  # a newer librdkafka may change the format; the client must go on
@@ -293,24 +293,24 @@ def _statistics_config(
             return
         if look is not None:
             look(figures)
-        if tell is not None:
-            _call(loop, tell, figures)
+        if report is not None:
+            _call(loop, report, figures)
 
-    return {"stats_cb": told, "statistics.interval.ms": INTERVAL_MS}
-
-
-def _resolve(ended: asyncio.Future[None]) -> None:
-    if not ended.done():
-        ended.set_result(None)
+    return {"stats_cb": on_statistics, "statistics.interval.ms": INTERVAL_MS}
 
 
-def _fail(ended: asyncio.Future[None], error: Exception) -> None:
-    if not ended.done():
-        ended.set_exception(error)
+def _resolve(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
+
+
+def _fail(future: asyncio.Future[None], error: Exception) -> None:
+    if not future.done():
+        future.set_exception(error)
 
 
 def _call(loop: asyncio.AbstractEventLoop, function: Callable[..., Any], *args: Any) -> None:
-    """Call on the event loop. If that is closed, nobody waits for the call."""
+    """Schedule a call on the event loop, unless the loop is closed."""
     try:
         loop.call_soon_threadsafe(function, *args)
     except RuntimeError:

@@ -1,4 +1,4 @@
-"""Creates and inspects the three topics, and refuses topics whose shape breaks Veltrix' guarantees."""
+"""Creates and inspects the command, fact and reply topics, and rejects unsafe topic configurations."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Topic:
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The result of `inspect_topics`: plain data for other modules to judge."""
+    """The cluster's brokers and topics, as returned by `inspect_topics`."""
 
     cluster_id: str
     brokers: tuple[Broker, ...]
@@ -77,7 +77,7 @@ class Inspection:
 
 
 def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[str, str]]:
-    """The settings of each topic that the guarantees rely on.
+    """Return the settings of each topic that the guarantees rely on.
 
     Commands are kept for ever, with timestamps of the brokers. Facts are kept for a while only, because the
     ledger has them too. Replies are useful for seconds, so a single replica is enough.
@@ -103,7 +103,7 @@ def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[
 
 
 def unsafe_settings(topic: Topic, wanted: dict[str, str]) -> dict[str, str]:
-    """The wanted settings without which the topic breaks a guarantee. Other differences are harmless."""
+    """Return the wanted settings whose absence breaks a guarantee. Other differences are harmless."""
 
     def is_safe(key: str, value: str) -> bool:
         if key in ("min.insync.replicas", "max.message.bytes"):
@@ -130,25 +130,25 @@ async def prepare_topics(
         settings.replies: reply_partitions,
     }
     admin = Admin(settings)
-    found = await admin.topics(counts)
+    topics = await admin.topics(counts)
     wanted = wanted_settings(settings, min_insync)
     for name, count in counts.items():
-        if (topic := found[name]).exists:
+        if (topic := topics[name]).exists:
             _check_shape(topic, count, replication)
-    did: list[str] = []
+    changes: list[str] = []
     for name, count in counts.items():
-        topic = found[name]
+        topic = topics[name]
         if not topic.exists:
             await admin.create(name, count, replication, wanted[name])
-            did.append(f"created {name}: {count} partitions, replication {replication}")
+            changes.append(f"created {name}: {count} partitions, replication {replication}")
             continue
         if topic.partitions < count:
             await admin.add_partitions(name, count)
-            did.append(f"raised {name} from {topic.partitions} to {count} partitions")
-        did += await _configure(admin, topic, wanted[name])
-    if did:
+            changes.append(f"raised {name} from {topic.partitions} to {count} partitions")
+        changes += await _configure(admin, topic, wanted[name])
+    if changes:
         await admin.settled(counts)
-    return did
+    return changes
 
 
 async def _configure(admin: Admin, topic: Topic, wanted: dict[str, str]) -> list[str]:
@@ -170,12 +170,12 @@ def _listed(settings: dict[str, str]) -> str:
 
 
 async def inspect_topics(settings: KafkaSettings) -> Inspection:
-    """The cluster and its topics. Raises `Unavailable` when the brokers cannot be reached."""
+    """Describe the cluster and its topics. Raises `Unavailable` if the brokers cannot be reached."""
     admin = Admin(settings)
     cluster_id, brokers = await admin.cluster()
     names = (settings.commands, settings.facts, settings.replies)
-    found = await admin.topics(names)
-    return Inspection(cluster_id, brokers, *(found[name] for name in names))
+    topics = await admin.topics(names)
+    return Inspection(cluster_id, brokers, *(topics[name] for name in names))
 
 
 def _check_shape(topic: Topic, partitions: int, replication: int) -> None:
@@ -196,19 +196,20 @@ class Admin:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._heard = heard = deque[str](
+        self._heard = last_error = deque[str](
             maxlen=1
         )  # not a method: a reference to self would delay the collection
-        told = {"log_level": _CRITICAL, "error_cb": lambda error: _keep(heard, error)}
-        self._admin = AdminClient(client(settings) | told)
+        overrides = {"log_level": _CRITICAL, "error_cb": lambda error: _keep(last_error, error)}
+        self._admin = AdminClient(client(settings) | overrides)
         self._asking: Consumer | None = None
         self._turns = asyncio.Lock()
         self._replaced_s = -_REPLACED_S
 
     @staticmethod
     def shared(settings: KafkaSettings) -> Admin:
-        """The client that this process shares for these settings, because each has threads and connections to
-        every broker."""
+        """Return this process's shared client for these settings, since each client connects to all
+        brokers.
+        """
         admin = _admins.get(settings)
         if admin is None:
             admin = _admins[settings] = Admin(settings)
@@ -226,15 +227,17 @@ class Admin:
         self._admin.poll(0)
         self._heard.clear()
         try:
-            found = await asyncio.to_thread(self._admin.list_topics, self._settings.commands, timeout=_SOON_S)
+            metadata = await asyncio.to_thread(
+                self._admin.list_topics, self._settings.commands, timeout=_SOON_S
+            )
         except KafkaException as exception:
             self._admin.poll(0)  # the exception only says that nobody answered; a callback gets the reason
-            why = next(iter(self._heard), error_of(exception).str())
+            reason = next(iter(self._heard), error_of(exception).str())
             raise Unavailable(
-                f"no broker answers ({why}); check that Kafka runs, kafka.bootstrap_servers, and "
+                f"no broker answers ({reason}); check that Kafka runs, kafka.bootstrap_servers, and "
                 "kafka.security with what it needs"
             ) from None
-        controller = found.brokers.get(found.controller_id)
+        controller = metadata.brokers.get(metadata.controller_id)
         if controller is None:
             raise Unavailable(f"Kafka has no controller at the moment; {START}")
         try:
@@ -246,10 +249,10 @@ class Admin:
                 f"Kafka names it for questions about topics: {error}; check that it can be reached from here"
             ) from None
         writer.close()
-        return found
+        return metadata
 
     async def cluster(self) -> tuple[str, tuple[Broker, ...]]:
-        """(cluster id, brokers).
+        """Return the cluster id and the brokers.
 
         The library's `describe_cluster` aborts the process (an assertion in rdkafka_admin.c) when the
         response lists no broker, as while all are fenced after missed heartbeats.
@@ -261,7 +264,7 @@ class Admin:
         return metadata.cluster_id, tuple(sorted(brokers, key=lambda broker: broker.id))
 
     async def answering(self, brokers: Iterable[Broker]) -> int:
-        """How many of these brokers answer. A refusal is an answer."""
+        """Count the brokers that respond, even if with an error."""
         return sum(await asyncio.gather(*(self._answers(broker) for broker in brokers)))
 
     async def _answers(self, broker: Broker) -> bool:
@@ -275,11 +278,11 @@ class Admin:
         return True
 
     async def shape(self, name: str) -> Topic:
-        """A topic's id, partitions and replicas, without its settings."""
+        """Return a topic's id, partitions and replicas, without its settings."""
         await self._see_controller()
-        asked = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
+        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
         try:
-            found: TopicDescription = await asyncio.wrap_future(asked[name])
+            description: TopicDescription = await asyncio.wrap_future(futures[name])
         except KafkaException as exception:
             if error_of(exception).code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
                 return Topic(name, exists=False)
@@ -287,14 +290,14 @@ class Admin:
         return Topic(
             name,
             True,
-            str(found.topic_id).replace("+", "-").replace("/", "_"),  # as Kafka's own tools print it
-            len(found.partitions),
-            min((len(partition.replicas) for partition in found.partitions), default=0),
-            min((len(partition.isr) for partition in found.partitions), default=0),
+            str(description.topic_id).replace("+", "-").replace("/", "_"),  # as Kafka's own tools print it
+            len(description.partitions),
+            min((len(partition.replicas) for partition in description.partitions), default=0),
+            min((len(partition.isr) for partition in description.partitions), default=0),
         )
 
     async def made(self, name: str, partitions: int | None = None) -> Topic:
-        """The shape of a topic. Raises `Mismatch` if it does not exist or has other partitions."""
+        """Describe a topic. Raises `Mismatch` if it is missing or has another number of partitions."""
         topic = await self.shape(name)
         if not topic.exists:
             raise Mismatch(
@@ -308,7 +311,7 @@ class Admin:
         return topic
 
     async def offsets(self, name: str, partitions: Iterable[int], *, end: bool) -> dict[int, int]:
-        """The first offsets of partitions, or with `end` the next ones, from their leaders.
+        """Return the first offsets of partitions, or with `end` the next ones, from their leaders.
 
         This uses a consumer. The library's `list_offsets` aborts the process (an assertion in
         rdkafka_admin.c of librdkafka 2.x) when a leader answers with an error, as after an election.
@@ -316,35 +319,34 @@ class Admin:
         return {partition: (await self.bounds(name, partition))[1 if end else 0] for partition in partitions}
 
     async def bounds(self, name: str, number: int) -> tuple[int, int]:
-        """(first, next) offsets of a partition, from its leader.
+        """Request a partition's (first, next) offsets from its leader.
 
-        A client remembers a silent leader for up to 30 s, although it may be cut off rather than dead. So a
-        client without an answer is soon replaced by a new one, which has to search for the leader. That
-        happens only once for a while, because it slows down brokers that are slow already. An error is an
-        answer: the client then searches by itself. There are two exceptions. A partition that a broker did
-        not know, just started or fenced, stays unknown until the client is told to search again. And a client
-        that has lost all connections may never open one again, so it is replaced too.
+        A client caches an unreachable leader for up to 30 s. So after a timeout the client is replaced by a
+        new one, which looks up the leader again. Replacements are rate-limited, because they burden brokers
+        that are already slow. After an error response the client looks up the leader by itself, with two
+        exceptions. A partition that a starting or fenced broker did not know stays unknown until the metadata
+        is refreshed. And a client that lost all connections may never reconnect, so it is replaced too.
 
-        Only one caller asks at a time. The library would queue them anyway, but with busy threads that slow
-        down the event loop.
+        Requests are serialized. The library would queue them anyway, but in busy threads that slow down the
+        event loop.
         """
         partition = TopicPartition(name, number)
-        failed = Unavailable(
+        failure = Unavailable(
             f"no leader of partition {number} of {name} answers; {START}, and the topic must exist"
         )
         async with self._turns:
-            for patience_s in (_SOON_S, _OFFSETS_S):
+            for timeout_s in (_SOON_S, _OFFSETS_S):
                 if self._asking is None:
                     self._asking = Consumer(consumer(self._settings) | {"log_level": _CRITICAL})
                 try:
                     bounds: tuple[int, int] | None = await asyncio.to_thread(
-                        self._asking.get_watermark_offsets, partition, timeout=patience_s
+                        self._asking.get_watermark_offsets, partition, timeout=timeout_s
                     )
                 except KafkaException as exception:
                     code = error_of(exception).code()
                     if code not in _OUTDATED:  # a client without brokers reports these for every partition
-                        failed = unavailable(f"{partition.topic} cannot be read", exception)
-                    if code in _OUTDATED and patience_s == _SOON_S:
+                        failure = unavailable(f"{partition.topic} cannot be read", exception)
+                    if code in _OUTDATED and timeout_s == _SOON_S:
                         with suppress(KafkaException):
                             await asyncio.to_thread(self._asking.list_topics, name, timeout=_SOON_S)
                         continue
@@ -355,10 +357,10 @@ class Admin:
                         return bounds
                 if monotonic() - self._replaced_s > _REPLACED_S:
                     self._asking, self._replaced_s = None, monotonic()
-        raise failed
+        raise failure
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
-        """Shape and settings of each topic."""
+        """Describe each topic, including its settings."""
         shapes = {name: await self.shape(name) for name in names}
         return {
             name: _with_settings(shape, await self._settings_of(name)) if shape.exists else shape
@@ -366,15 +368,15 @@ class Admin:
         }
 
     async def cleanup_policy(self, name: str) -> str:
-        """How a topic gets rid of old messages: `delete`, `compact` or both."""
+        """Return a topic's cleanup policy: `delete`, `compact` or both."""
         return (await self._settings_of(name)).get("cleanup.policy", "")
 
     async def create(self, name: str, partitions: int, replication: int, config: dict[str, str]) -> None:
         """Create a topic; it may already exist, because another process created it."""
         new = NewTopic(name, partitions, replication, config=config)
-        made = self._admin.create_topics([new], operation_timeout=_ASK_S, request_timeout=_ASK_S)
+        futures = self._admin.create_topics([new], operation_timeout=_ASK_S, request_timeout=_ASK_S)
         try:
-            await asyncio.wrap_future(made[name])
+            await asyncio.wrap_future(futures[name])
         except KafkaException as exception:
             error = error_of(exception)
             if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:
@@ -408,37 +410,37 @@ class Admin:
                     await asyncio.sleep(_SETTLED_POLL_S)
 
     async def _led(self, name: str, count: int) -> bool:
-        asked = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
+        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
         try:
-            found: TopicDescription = await asyncio.wrap_future(asked[name])
+            description: TopicDescription = await asyncio.wrap_future(futures[name])
         except KafkaException:
             return False
-        return len(found.partitions) >= count and all(
-            partition.leader.id >= 0 for partition in found.partitions
+        return len(description.partitions) >= count and all(
+            partition.leader.id >= 0 for partition in description.partitions
         )
 
     async def _settings_of(self, name: str) -> dict[str, str]:
         resource = ConfigResource(ResourceType.TOPIC, name)
-        asked = self._admin.describe_configs([resource], request_timeout=_ASK_S)
-        found = await self._answer(f"the settings of {name}", asked[resource])
-        return {key: str(entry.value) for key, entry in found.items()}
+        futures = self._admin.describe_configs([resource], request_timeout=_ASK_S)
+        config = await self._answer(f"the settings of {name}", futures[resource])
+        return {key: str(entry.value) for key, entry in config.items()}
 
     async def _answer(
         self,
-        what: str,
+        context: str,
         future: Future[Any],
         translate: Callable[[str, KafkaException], PortError] = unavailable,
     ) -> Any:
         try:
             return await asyncio.wrap_future(future)
         except KafkaException as exception:
-            raise translate(what, exception) from None
+            raise translate(context, exception) from None
 
 
-def _keep(heard: deque[str], error: KafkaError) -> None:
-    """Keep the reason that a client gives, without its durations, which differ for each attempt."""
+def _keep(last_error: deque[str], error: KafkaError) -> None:
+    """Store a client's error message without its durations, which differ for each attempt."""
     if error.code() != KafkaError._ALL_BROKERS_DOWN:
-        heard.append(error.str().partition(" (after ")[0])
+        last_error.append(error.str().partition(" (after ")[0])
 
 
 _admins: Final[WeakValueDictionary[KafkaSettings, Admin]] = WeakValueDictionary()

@@ -1,4 +1,4 @@
-"""A beacon without a network or a curve. Its signatures are hashes, which `veltrix draw verify` refuses."""
+"""A fake randomness beacon. Its signatures are plain hashes, which `veltrix draw verify` rejects."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from veltrix.ports.system import Clock
 
 
 class MemoryBeacon:
-    """Rounds appear at quicknet's times by `clock`, unless `is_down`. `requested`: the rounds asked for."""
+    """Publishes rounds on drand's schedule, unless `is_down`. `requested` records the requested rounds."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

@@ -46,7 +46,7 @@ class MemoryCluster:
 
 
 class MemoryCoordinator:
-    """A member. Members of the same `cluster` compete; by default each has its own."""
+    """A cluster member. Members that share a `cluster` compete for resources; by default each has its own."""
 
     def __init__(self, cluster: MemoryCluster | None = None, member: str | None = None) -> None:
         self._cluster = cluster or MemoryCluster()
@@ -60,7 +60,7 @@ class MemoryCoordinator:
         return self._member
 
     async def acquire(self, resource: str) -> Grant:
-        """Own the resource, at once if it is free."""
+        """Wait for ownership of the resource."""
         return await self.acquire_any([resource])
 
     async def acquire_any(self, resources: Sequence[str]) -> Grant:
@@ -90,13 +90,13 @@ class MemoryCoordinator:
         self._cluster.free(grant)
 
     async def verify(self, term: Term) -> None:
-        """Raises `TermsBehind` for a term that the cluster has not reached."""
+        """Raise `TermsBehind` for a term that the cluster has not reached."""
         newest = Term(self._cluster.epoch, self._cluster.revision)
         if term > newest:
             raise TermsBehind(f"term {term} is known, but this cluster has only come to {newest}")
 
     async def rules_known(self) -> int:
-        """The newest rules version, unless a test sets another."""
+        """Return the newest rules version, unless a test has set another."""
         return self._cluster.rules_known
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Reads of notices and admin actions on the notice store in memory."""
+"""Queries and admin actions, such as replay, on the in-memory store of notices (mails and webhooks)."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ from veltrix.ports.notification.notices import (
 
 
 class MemoryDeliveries(NoticeRows):
-    """The ports `Deliveries` and `ActionExecutor`."""
+    """The in-memory implementation of the ports `Deliveries` and `ActionExecutor`."""
 
     async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
         self._check_open()
-        found = [each for each in self._matching(wanted) if before is None or each.place < before]
-        return [each.delivery() for each in found[::-1][:limit]]
+        matches = [entry for entry in self._matching(wanted) if before is None or entry.place < before]
+        return [entry.delivery() for entry in matches[::-1][:limit]]
 
     async def attempts(self, notice: str) -> list[AttemptRow]:
         self._check_open()
@@ -44,11 +44,11 @@ class MemoryDeliveries(NoticeRows):
 
     async def targets(self, names: Sequence[str] | None = None) -> list[Target]:
         self._check_open()
-        return [each for name, each in sorted(self._targets.items()) if names is None or name in names]
+        return [target for name, target in sorted(self._targets.items()) if names is None or name in names]
 
     async def bounced(self, asked: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
         self._check_open()
-        return {each for each in asked if each in self._bounces}
+        return {key for key in asked if key in self._bounces}
 
     async def bounces(self, organizer: str, after: str, limit: int) -> list[Bounce]:
         self._check_open()
@@ -64,30 +64,30 @@ class MemoryDeliveries(NoticeRows):
         return [
             Backlog(
                 target,
-                theirs[0].notice.channel,
-                len(theirs),
+                entries[0].notice.channel,
+                len(entries),
                 min(
                     (
-                        each.notice.created_ms
-                        for each in theirs
-                        if not (each.held or (each.detail == OVER_BUDGET and each.notice.own_account))
+                        entry.notice.created_ms
+                        for entry in entries
+                        if not (entry.held or (entry.detail == OVER_BUDGET and entry.notice.own_account))
                     ),
                     default=None,
                 ),
-                min((each.due_ms for each in theirs if each.due_ms is not None), default=None),
-                sum(row.held for row in theirs),
+                min((entry.due_ms for entry in entries if entry.due_ms is not None), default=None),
+                sum(row.held for row in entries),
             )
-            for target, theirs in sorted(waiting.items())
+            for target, entries in sorted(waiting.items())
         ]
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
         self._check_open()
-        of = (partition, seq)
+        fact_key = (partition, seq)
         return dict(
             Counter(
                 entry.status
                 for entry in self._entries.values()
-                if (entry.notice.partition, entry.notice.seq) == of
+                if (entry.notice.partition, entry.notice.seq) == fact_key
             )
         )
 
@@ -134,8 +134,8 @@ class MemoryDeliveries(NoticeRows):
         if action.kind in (AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP):
             place = self._page(action, at.place, now_ms)
         elif action.kind is AdminActionKind.ENABLE and action.target in self._targets:
-            known = self._targets[action.target]
-            self._targets[action.target] = replace(enabled(known, now_ms), version=known.version + 1)
+            stored = self._targets[action.target]
+            self._targets[action.target] = replace(enabled(stored, now_ms), version=stored.version + 1)
         elif action.kind is AdminActionKind.UNBOUNCE:
             for address in action.addresses:
                 self._bounces.pop((action.organizer, address), None)
@@ -189,27 +189,29 @@ class MemoryDeliveries(NoticeRows):
 
     async def change_target(self, target: Target) -> bool:
         self._check_open()
-        known = self._targets.get(target.name)
-        if (0 if known is None else known.version) != target.version:
+        stored = self._targets.get(target.name)
+        if (0 if stored is None else stored.version) != target.version:
             return False
         self._targets[target.name] = replace(target, version=target.version + 1)
         return True
 
     def _page(self, action: AdminAction, after: int, now_ms: int) -> int:
-        """Carry out the next page of an action; returns the place of its last notice, or 0 if that was
-        all."""
+        """Apply an action to the next page of notices.
+
+        Return the position to resume after, or 0 when done.
+        """
         wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
         until_ms = action.created_ms + 1
-        found = [
-            each
-            for each in self._matching(wanted)
-            if each.place > after and each.notice.created_ms < until_ms
+        matches = [
+            entry
+            for entry in self._matching(wanted)
+            if entry.place > after and entry.notice.created_ms < until_ms
         ]
-        page = found[: limits.ACTION_PAGE]
+        page = matches[: limits.ACTION_PAGE]
         for entry in page:
             self._carry(action.kind, wanted, entry, now_ms)
         self._advance_lines(now_ms)
-        return page[-1].place if len(found) > len(page) else 0
+        return page[-1].place if len(matches) > len(page) else 0
 
     def _carry(self, kind: AdminActionKind, wanted: Wanted, entry: Entry, now_ms: int) -> None:
         if kind is AdminActionKind.REPLAY:

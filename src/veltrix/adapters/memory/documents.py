@@ -28,15 +28,15 @@ class MemoryDocuments:
     async def change(self, document: Document) -> bool:
         self._check_open()
         key = (document.organizer, document.kind, document.id)
-        known = self._documents.get(key)
-        if known is None or known.version != document.version:
+        stored = self._documents.get(key)
+        if stored is None or stored.version != document.version:
             return False
         self._documents[key] = replace(
-            known,
+            stored,
             content=document.content,
             due_ms=document.due_ms,
             expires_ms=document.expires_ms,
-            version=known.version + 1,
+            version=stored.version + 1,
         )
         return True
 
@@ -46,26 +46,33 @@ class MemoryDocuments:
 
     async def documents(self, selection: Selection, limit: int) -> list[Document]:
         self._check_open()
-        found = [
-            each
-            for each in self._documents.values()
-            if (each.organizer, each.kind) == (selection.organizer, selection.kind)
-            and selection.event in ("", each.event)
-            and selection.about in ("", each.about)
-            and (selection.before is None or (each.created_ms, each.id) < selection.before)
+        matches = [
+            document
+            for document in self._documents.values()
+            if (document.organizer, document.kind) == (selection.organizer, selection.kind)
+            and selection.event in ("", document.event)
+            and selection.about in ("", document.about)
+            and (selection.before is None or (document.created_ms, document.id) < selection.before)
         ]
-        return sorted(found, key=lambda each: (each.created_ms, each.id), reverse=True)[:limit]
+        return sorted(matches, key=lambda document: (document.created_ms, document.id), reverse=True)[:limit]
 
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         pages = [
-            await self.documents(Selection(organizer, kind, about=each), 1) for each in set(about) - {""}
+            await self.documents(Selection(organizer, kind, about=subject), 1)
+            for subject in set(about) - {""}
         ]
         return [page[0] for page in pages if page]
 
     async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
         self._check_open()
-        found = [each for each in self._documents.values() if each.kind == kind and 0 < each.due_ms <= now_ms]
-        return sorted(found, key=lambda each: (each.due_ms, each.organizer, each.id))[:limit]
+        matches = [
+            document
+            for document in self._documents.values()
+            if document.kind == kind and 0 < document.due_ms <= now_ms
+        ]
+        return sorted(matches, key=lambda document: (document.due_ms, document.organizer, document.id))[
+            :limit
+        ]
 
     async def remove(self, organizer: str, kind: str, document: str) -> bool:
         self._check_open()
@@ -76,14 +83,14 @@ class MemoryDocuments:
         return self._delete(
             [
                 key
-                for key, each in self._documents.items()
-                if (each.organizer, each.about) == (organizer, about)
+                for key, document in self._documents.items()
+                if (document.organizer, document.about) == (organizer, about)
             ]
         )
 
     async def expire(self, now_ms: int, limit: int) -> int:
         self._check_open()
-        expired = [key for key, each in self._documents.items() if 0 < each.expires_ms <= now_ms]
+        expired = [key for key, document in self._documents.items() if 0 < document.expires_ms <= now_ms]
         return self._delete(expired[:limit])
 
     async def close(self) -> None:

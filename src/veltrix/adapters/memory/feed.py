@@ -26,14 +26,14 @@ class MemoryFeed:
         self.hand_out(Published(partition, facts, next_offset))
 
     def hand_out(self, batch: Published) -> None:
-        """Hand a batch to every subscriber, at once."""
+        """Deliver a batch to every subscriber synchronously."""
         for subscriber in list(self._subscribers):
             subscriber.put(batch)
         if batch.facts:
             self._last[batch.partition] = max(batch.facts[-1].seq, self._last.get(batch.partition, 0))
 
     async def last_seq(self, partition: int) -> int:
-        """The last fact that this process published."""
+        """Return the sequence number of the last fact that this process published."""
         return self._last.get(partition, 0)
 
     def subscribe(self) -> Subscription:

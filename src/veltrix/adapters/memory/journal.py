@@ -1,4 +1,4 @@
-"""The stored journal in memory."""
+"""The in-memory store of the journal, which lists the movements of money."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class MemoryJournal:
     def __init__(self) -> None:
         self._cursors: dict[int, Cursor] = {}
         self._rows = defaultdict[str, list[JournalRow]](list)
-        """By organizer, sorted."""
+        """The rows of each organizer, sorted by position."""
         self._states = defaultdict[int, dict[str, bytes]](dict)
         self._closed = False
 

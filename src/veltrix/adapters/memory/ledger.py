@@ -24,7 +24,7 @@ _RUNNING = (EventStatus.OPEN, EventStatus.CLOSED)
 
 
 class MemoryLedger(MemoryQueries):
-    """Ledger, Queries and LedgerRows on one set of tables."""
+    """Implements the ports `Ledger`, `Queries` and `LedgerRows` on one set of tables."""
 
     def __init__(self, *, clock: Clock | None = None) -> None:
         super().__init__()
@@ -33,40 +33,40 @@ class MemoryLedger(MemoryQueries):
     async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         self._check_open()
         self._check_log(log)
-        found = self._tables.partitions.get(partition)
-        if found is None:
+        stored = self._tables.partitions.get(partition)
+        if stored is None:
             head = Head(partition, term, owner, 0, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
-        if found.head.term > term or (found.head.term == term and found.head.owner != owner):
+        if stored.head.term > term or (stored.head.term == term and stored.head.owner != owner):
             raise Fenced(
-                f"partition {partition} is owned by {found.head.owner} under term {tuple(found.head.term)}"
+                f"partition {partition} is owned by {stored.head.owner} under term {tuple(stored.head.term)}"
             )
-        found.head = replace(found.head, term=term, owner=owner)
-        found.log_partitions = log.partitions
-        return found.head
+        stored.head = replace(stored.head, term=term, owner=owner)
+        stored.log_partitions = log.partitions
+        return stored.head
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         self._check_open()
         first = first_offset(log.generation)
-        found = self._tables.partitions.get(partition)
-        if found is None:
+        stored = self._tables.partitions.get(partition)
+        if stored is None:
             head = Head(partition, term, owner, first, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
-        head = found.head
+        head = stored.head
         if head.term > term or (head.term == term and head.owner != owner):
             raise Fenced(f"partition {partition} is owned by {head.owner} under term {tuple(head.term)}")
         if head.topic_id != log.topic_id and head.next_offset > first:
             raise Rejected(f"partition {partition} stands at {head.next_offset}, beyond {first}")
         if head.topic_id != log.topic_id or head.next_offset < first:
             head = replace(head, topic_id=log.topic_id, next_offset=first, last_hash="")
-        found.head = replace(head, term=term, owner=owner)
-        found.log_partitions = log.partitions
-        return found.head
+        stored.head = replace(head, term=term, owner=owner)
+        stored.log_partitions = log.partitions
+        return stored.head
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
-        """What a batch needs, with new copies of everything that decisions change."""
+        """Load the state that a batch needs, copying everything that decisions mutate."""
         self._check_open()
         tables = self._tables
         loaded = Loaded()
@@ -79,9 +79,9 @@ class MemoryLedger(MemoryQueries):
                 loaded.decided[command] = tables.commands[command]
         for registration in needs.registrations:
             loaded.registrations[registration] = tables.registrations.get(registration)
-        for seat in needs.seats:
-            owner = tables.seats.get(seat)
-            loaded.seat_owners[seat] = None if owner is None else owner[0]
+        for ticket in needs.seats:
+            owner = tables.seats.get(ticket)
+            loaded.seat_owners[ticket] = None if owner is None else owner[0]
             if owner is not None:
                 loaded.registrations[owner[0]] = tables.registrations[owner[0]]
         for person in needs.people:
@@ -112,14 +112,14 @@ class MemoryLedger(MemoryQueries):
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
         self._check_open()
-        found = self._tables.partitions.get(partition)
-        if found is None or found.head.term != term:
+        stored = self._tables.partitions.get(partition)
+        if stored is None or stored.head.term != term:
             raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
-        before = found.head.relayed_seq
-        if times and (not found.published or found.published[-1][0] < before):
-            found.published.append((before, None))  # the times of earlier ones are not known
-        found.published += [each for each in times if each[0] > before]
-        found.head = replace(found.head, relayed_seq=max(before, seq))
+        before = stored.head.relayed_seq
+        if times and (not stored.published or stored.published[-1][0] < before):
+            stored.published.append((before, None))  # earlier facts have no publication time
+        stored.published += [publication for publication in times if publication[0] > before]
+        stored.head = replace(stored.head, relayed_seq=max(before, seq))
 
     async def due(
         self,
@@ -132,7 +132,7 @@ class MemoryLedger(MemoryQueries):
     ) -> list[Due]:
         self._check_open()
         tables, now_ms = self._tables, self._clock.now_ms()
-        found: list[Due] = []
+        deadlines: list[Due] = []
         for registration_id, ends_ms in tables.hold_ends.items():
             registration = tables.registrations[registration_id]
             deadline = registration.hold_deadline_ms
@@ -140,22 +140,22 @@ class MemoryLedger(MemoryQueries):
             if tables.registration_partition[registration_id] != partition:
                 continue
             event, hold = tables.events[registration.event].event, registration.hold_number
-            over_ms = event.spec.ends_ms()
+            event_end_ms = event.spec.ends_ms()
             if deadline < before_ms and ends_ms <= now_ms:
-                found.append(Due(event.organizer, event.id, registration_id, hold, deadline))
-            elif outlasting and event.status in _RUNNING and over_ms < before_ms <= deadline:
-                found.append(Due(event.organizer, event.id, registration_id, hold, over_ms - 1))
+                deadlines.append(Due(event.organizer, event.id, registration_id, hold, deadline))
+            elif outlasting and event.status in _RUNNING and event_end_ms < before_ms <= deadline:
+                deadlines.append(Due(event.organizer, event.id, registration_id, hold, event_end_ms - 1))
         for row in tables.events.values():
             event, ends_ms = row.event, row.event.spec.ends_ms()
             if tables.event_partition[event.id] != partition:
                 continue
             if event.status in _RUNNING and ends_ms < before_ms:
-                found.append(Due(event.organizer, event.id, "", 0, ends_ms))
+                deadlines.append(Due(event.organizer, event.id, "", 0, ends_ms))
             remind_ms = event.remind_ms() if reminders else None
             if remind_ms is not None and remind_ms < before_ms < event.spec.last_start_ms():
-                found.append(Due(event.organizer, event.id, "", 0, remind_ms, True))
-        found.sort(key=lambda due: (due.due_ms, due.event, due.registration))
-        return found[:limit]
+                deadlines.append(Due(event.organizer, event.id, "", 0, remind_ms, True))
+        deadlines.sort(key=lambda due: (due.due_ms, due.event, due.registration))
+        return deadlines[:limit]
 
     async def now_ms(self) -> int:
         self._check_open()
@@ -163,39 +163,39 @@ class MemoryLedger(MemoryQueries):
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
         self._check_open()
-        tables, found = self._tables, []
-        for held in (tables.registrations[each] for each in tables.hold_ends):
+        tables, holds = self._tables, []
+        for held in (tables.registrations[id_] for id_ in tables.hold_ends):
             if tables.registration_partition[held.id] == partition and held.changed_ms > after_ms:
                 assert held.hold_deadline_ms is not None
                 organizer = tables.events[held.event].event.organizer
-                found.append(Due(organizer, held.event, held.id, held.hold_number, held.hold_deadline_ms))
-        return sorted(found, key=lambda due: (due.due_ms, due.registration))[:limit]
+                holds.append(Due(organizer, held.event, held.id, held.hold_number, held.hold_deadline_ms))
+        return sorted(holds, key=lambda due: (due.due_ms, due.registration))[:limit]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         self._check_open()
         decisions = self._tables.decided_persons.get((event, person), [])
-        found = [each.key_id for each in decisions if each.offset < before_offset]
-        return list(dict.fromkeys(key for key_id in found for key in split_keys(key_id)))
+        key_ids = [decision.key_id for decision in decisions if decision.offset < before_offset]
+        return list(dict.fromkeys(key for key_id in key_ids for key in split_keys(key_id)))
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
         self._check_open()
-        found = self._tables.partitions.get(partition)
+        stored = self._tables.partitions.get(partition)
         return [
-            (each.offset, each.event, each.person)
-            for each in (found.decisions if found is not None else ())
-            if each.kind == ERASE
-            and each.outcome is Outcome.ACCEPTED
-            and each.person is not None
-            and each.offset > after_offset
+            (decision.offset, decision.event, decision.person)
+            for decision in (stored.decisions if stored is not None else ())
+            if decision.kind == ERASE
+            and decision.outcome is Outcome.ACCEPTED
+            and decision.person is not None
+            and decision.offset > after_offset
         ][:limit]
 
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
         self._check_open()
-        found = self._tables.partitions.get(partition)
+        stored = self._tables.partitions.get(partition)
         unaccepted: list[Decision] = []
-        for decision in [] if found is None else found.decisions[max(0, after_offset + 1) :]:
+        for decision in [] if stored is None else stored.decisions[max(0, after_offset + 1) :]:
             if len(unaccepted) == limit or decision.log_time_ms >= before_ms:
                 break
             if decision.key_id is not None and decision.outcome is not Outcome.ACCEPTED:
@@ -212,10 +212,10 @@ class MemoryLedger(MemoryQueries):
                     f"the ledger belongs to log {partition.head.topic_id}, not {log.topic_id}; "
                     "start with the log and the ledger that belong together"
                 )
-            most = max(number + 1, partition.log_partitions)
-            if most > log.partitions:
+            required = max(number + 1, partition.log_partitions)
+            if required > log.partitions:
                 raise Mismatch(
-                    f"the ledger belongs to a log of {most} partitions, this one has {log.partitions}; "
+                    f"the ledger belongs to a log of {required} partitions, this one has {log.partitions}; "
                     "start with the log that the ledger was written from"
                 )
 

@@ -46,9 +46,9 @@ class MemoryLog:
         return Appended(partition, offset, append_ms)
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        found = self._slice(partition, offset, max_records)
-        if found or wait_s <= 0:
-            return found
+        page = self._slice(partition, offset, max_records)
+        if page or wait_s <= 0:
+            return page
         waiter = asyncio.get_running_loop().create_future()
         self._waiting[partition].add(waiter)
         try:
@@ -61,11 +61,10 @@ class MemoryLog:
         return self._slice(partition, offset, max_records)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(0, next offset)."""
         return 0, len(self._of(partition))
 
     async def close(self) -> None:
-        """Close; waiting readers get `Unavailable`."""
+        """Close the log, so that waiting readers get `Unavailable`."""
         self._closed = True
         for waiters in self._waiting:
             for waiter in waiters:
@@ -82,15 +81,15 @@ class MemoryLog:
             raise Unavailable("the log is closed")
         records = self._of(partition)
         if not 0 <= offset <= len(records):
-            wrong = LogBehind if offset > len(records) else Mismatch
-            raise wrong(
+            error_type = LogBehind if offset > len(records) else Mismatch
+            raise error_type(
                 f"partition {partition} holds the offsets 0 to {len(records)}, not {offset}; "
                 "log and ledger do not belong together, restore both from the same time"
             )
-        found = records[offset : offset + max_records]
+        page = records[offset : offset + max_records]
         size = 0
-        for index, record in enumerate(found):
+        for index, record in enumerate(page):
             size += len(record.value)
             if size > limits.READ_BATCH_MAX_BYTES and index:
-                return found[:index]
-        return found
+                return page[:index]
+        return page

@@ -1,4 +1,4 @@
-"""A mail transport that keeps the mails, and fails as a script says."""
+"""An in-memory mail transport that stores mails and can be scripted to fail."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class MemoryMailbox:
         self._script.extend(outcomes)
 
     async def send(self, mail: Mail) -> Attempt:
-        """Keep the mail, unless the script has another outcome for it."""
+        """Record the attempt, and store the mail if the scripted outcome is accepted or unknown."""
         self.tries.append(mail)
         outcome = self._script.popleft() if self._script else Sent.ACCEPTED
         attempt = Attempt(outcome) if isinstance(outcome, Sent) else outcome
@@ -43,4 +43,4 @@ class MemoryMailbox:
         self.tries = [mail for mail in self.tries if mail.notice not in notices]
 
     async def close(self) -> None:
-        """Does nothing."""
+        """Do nothing, since there are no connections."""

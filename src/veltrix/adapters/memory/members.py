@@ -1,4 +1,4 @@
-"""Members and sessions in memory."""
+"""The in-memory store of organizers' team members, their sign-in links and their sessions."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ class MemoryMembers:
 
     async def members(self, organizer: str) -> list[Member]:
         self._check_open()
-        found = [each for each in self._members.values() if each.organizer == organizer]
-        return sorted(found, key=lambda each: (each.created_ms, each.id))
+        members = [member for member in self._members.values() if member.organizer == organizer]
+        return sorted(members, key=lambda member: (member.created_ms, member.id))
 
     async def by_address(self, address: str) -> list[Member]:
         self._check_open()
-        found = [each for each in self._members.values() if address and each.address == address]
-        return sorted(found, key=lambda each: (each.organizer, each.id))
+        members = [member for member in self._members.values() if address and member.address == address]
+        return sorted(members, key=lambda member: (member.organizer, member.id))
 
     async def has_any(self) -> bool:
         self._check_open()
@@ -42,14 +42,16 @@ class MemoryMembers:
 
     async def remove(self, member: str) -> bool:
         self._check_open()
-        self._links = {token: each for token, each in self._links.items() if each.member != member}
-        self._sessions = {token: each for token, each in self._sessions.items() if each.member != member}
+        self._links = {token: link for token, link in self._links.items() if link.member != member}
+        self._sessions = {
+            token: session for token, session in self._sessions.items() if session.member != member
+        }
         return self._members.pop(member, None) is not None
 
     async def add_sign_in(self, link: SignIn) -> None:
         self._check_open()
-        old_ms = link.expires_ms - limits.SIGN_INS_KEPT_S * 1000
-        kept = {token: each for token, each in self._links.items() if each.expires_ms >= old_ms}
+        cutoff_ms = link.expires_ms - limits.SIGN_INS_KEPT_S * 1000
+        kept = {token: stored for token, stored in self._links.items() if stored.expires_ms >= cutoff_ms}
         self._links = kept | {link.token: link}
 
     async def sign_in(self, token: str) -> SignIn | None:
@@ -70,8 +72,8 @@ class MemoryMembers:
 
     async def sessions(self, member: str) -> list[Session]:
         self._check_open()
-        found = [each for each in self._sessions.values() if each.member == member]
-        return sorted(found, key=lambda each: (-each.seen_ms, each.token))
+        sessions = [session for session in self._sessions.values() if session.member == member]
+        return sorted(sessions, key=lambda session: (-session.seen_ms, session.token))
 
     async def seen(self, token: str, seen_ms: int) -> None:
         self._check_open()

@@ -1,4 +1,4 @@
-"""The rows of the notice store in memory, and the operations that its parts share."""
+"""The tables of the in-memory notice store, and its shared helpers. A notice is one mail or webhook."""
 
 from __future__ import annotations
 
@@ -33,8 +33,12 @@ WAITING = (NoticeStatus.PENDING, NoticeStatus.UNKNOWN)
 
 @dataclass(slots=True)
 class Entry:
-    """A notice and its state. `due_ms` is its next attempt or the end of its lease; None: it is over, held,
-    or behind another. `before` counts the attempts before it was last opened."""
+    """A notice and its delivery state.
+
+    `place` is its insertion number. `due_ms` is the time of its next attempt or the end of its lease, and
+    None if it is finished, held or queued behind another notice. `before` counts the attempts before it was
+    last reopened. `fence` rises with state changes, so that stale results are ignored.
+    """
 
     place: int
     notice: Notice
@@ -50,56 +54,55 @@ class Entry:
 
     @property
     def held(self) -> bool:
-        """Whether it waits for an operator."""
+        """Whether the notice is held until an operator releases or drops it."""
         return self.status is NoticeStatus.UNKNOWN and self.due_ms is None
 
     def is_due(self, now_ms: int) -> bool:
-        """Whether it is due."""
         return self.due_ms is not None and self.due_ms <= now_ms
 
     def blocks(self, later: Entry, now_ms: int) -> bool:
         """Whether another mail of the same order must wait for this open one."""
-        ours, theirs = self.notice, later.notice
+        notice, other = self.notice, later.notice
         if self.status is NoticeStatus.PENDING and self.detail == OVER_BUDGET:
-            is_awaited = ours.kind not in ANNOUNCEMENTS or theirs.kind in ANNOUNCEMENTS
+            is_awaited = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
         else:
             is_awaited = self.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX and (
                 self.status is NoticeStatus.ATTEMPTING or self.is_due(now_ms + limits.MAIL_ORDER_WAIT_MS)
             )
         return (
-            (ours.created_ms, self.place) < (theirs.created_ms, later.place)
-            and ours.channel == theirs.channel
-            and (ours.recipient == theirs.recipient or bool(ours.thread or theirs.thread))
+            (notice.created_ms, self.place) < (other.created_ms, later.place)
+            and notice.channel == other.channel
+            and (notice.recipient == other.recipient or bool(notice.thread or other.thread))
             and is_awaited
         )
 
     def hold(self, detail: str = HELD) -> None:
-        """Hold it until an operator decides."""
+        """Hold the notice until an operator releases or drops it."""
         self.status, self.due_ms, self.detail = NoticeStatus.UNKNOWN, None, detail
         self.fence += 1
 
     def release(self, due_ms: int) -> None:
-        """Send it after all. An ordered one gets back into its line."""
+        """Release a held notice for sending. An ordered notice rejoins its queue."""
         if self.notice.ordered:
             self.status = NoticeStatus.PENDING
         self.due_ms = due_ms
         self.fence += 1
 
     def end(self, status: NoticeStatus, detail: str = "") -> None:
-        """Set its final status."""
+        """Give the notice its final status."""
         self.status, self.due_ms = status, None
         self.detail = detail or self.detail
         self.fence += 1
 
     def add_row(self, row: AttemptRow) -> None:
-        """Keep an attempt. A late result replaces the row of the lost lease."""
-        others = [each for each in self.rows if each.number != row.number]
+        """Record an attempt. A late result replaces the row that was written when its lease expired."""
+        others = [other for other in self.rows if other.number != row.number]
         self.rows = [*others, row][-limits.ATTEMPTS_KEPT_MAX :]
 
     def delivery(self) -> Delivery:
-        """The notice as `Deliveries` returns it."""
-        standing = (self.status, self.attempts, self.detail, self.due_ms, self.tried_ms)
-        return Delivery(self.place, self.notice, *standing, self.planned_ms)
+        """Return the notice and its state as a `Delivery`."""
+        state = (self.status, self.attempts, self.detail, self.due_ms, self.tried_ms)
+        return Delivery(self.place, self.notice, *state, self.planned_ms)
 
 
 class NoticeRows:
@@ -109,7 +112,7 @@ class NoticeRows:
         self._clock = clock or WallClock()
         self._positions: dict[int, int] = {}
         self._entries: dict[str, Entry] = {}
-        self._live: dict[str, Entry] = {}  # all that are open, and some that are over
+        self._live: dict[str, Entry] = {}  # all open notices, and finished ones until the next claim
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
         self._held: dict[int, int] = {}
@@ -135,18 +138,20 @@ class NoticeRows:
             entry.hold()
 
     def _suppress(self, event: str, person: str) -> list[str]:
-        theirs: list[str] = []
+        notice_ids: list[str] = []
         for entry in self._entries.values():
             if entry.notice.event != event or entry.notice.recipient != person:
                 continue
-            theirs.append(entry.notice.id)
+            notice_ids.append(entry.notice.id)
             if entry.status in OPEN:
                 entry.end(NoticeStatus.SUPPRESSED)
-        return theirs
+        return notice_ids
 
     def _lose(self, entry: Entry, now_ms: int, *, hold: bool) -> None:
-        """Its lease ran out: record an unknown attempt, because the process may have sent it. It is claimed
-        again or held, see `notification/retry.py`."""
+        """Record an attempt with unknown outcome, because the lease's holder may have sent the notice.
+
+        The notice is then claimed again or held; see `notification/retry.py`.
+        """
         started_ms = entry.tried_ms if entry.tried_ms is not None else now_ms
         entry.add_row(AttemptRow(entry.attempts, started_ms, now_ms, Sent.UNKNOWN, None, LEASE_LOST))
         entry.status = NoticeStatus.UNKNOWN
@@ -157,12 +162,12 @@ class NoticeRows:
         """Whether an earlier notice of the same event and endpoint is open."""
         notice = entry.notice
         return notice.ordered and any(
-            each.notice.ordered
-            and each.notice.target == notice.target
-            and each.notice.event == notice.event
-            and each.notice.seq < notice.seq
-            and each.status in OPEN
-            for each in self._entries.values()
+            other.notice.ordered
+            and other.notice.target == notice.target
+            and other.notice.event == notice.event
+            and other.notice.seq < notice.seq
+            and other.status in OPEN
+            for other in self._entries.values()
         )
 
     def _advance_lines(self, now_ms: int) -> None:

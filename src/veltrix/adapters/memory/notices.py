@@ -1,4 +1,7 @@
-"""The notice store in memory."""
+"""The in-memory store of notices (mails and webhooks), which dispatchers claim under a lease.
+
+A target is a webhook endpoint or mail server, and a job plans notices for everybody at an event.
+"""
 
 from __future__ import annotations
 
@@ -40,9 +43,9 @@ class MemoryNotices(MemoryDeliveries):
 
     async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
         self._check_open()
-        at = self._positions.get(partition, 0)
-        if at != after_seq:
-            raise Fenced(f"the inbox of partition {partition} is at {at}, not {after_seq}")
+        position = self._positions.get(partition, 0)
+        if position != after_seq:
+            raise Fenced(f"the inbox of partition {partition} is at {position}, not {after_seq}")
         self._positions[partition] = upto_seq
         for notice in planned.notices:
             self._add(notice)
@@ -57,13 +60,13 @@ class MemoryNotices(MemoryDeliveries):
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         self._look_after(now_ms, allowed)
         due: list[Entry] = []
-        for target, theirs in self._due(now_ms).items():
-            due += self._allowed(target, theirs, now_ms, limit, allowed.of(target))
+        for target, entries in self._due(now_ms).items():
+            due += self._allowed(target, entries, now_ms, limit, allowed.of(target))
         due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
         claimed = [self._take(entry, now_ms, lease_ms) for entry in due[:limit]]
         taken: dict[str, int] = {}
-        for each in claimed:
-            taken[each.notice.target] = taken.get(each.notice.target, 0) + 1
+        for claim in claimed:
+            taken[claim.notice.target] = taken.get(claim.notice.target, 0) + 1
         for target, count in taken.items():
             self._went(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
         return claimed
@@ -126,26 +129,26 @@ class MemoryNotices(MemoryDeliveries):
         return recorded
 
     def fence_of(self, notice: str) -> int:
-        """The fence of a notice, 0 if it does not exist; for checks in a simulation."""
+        """Return a notice's fencing counter, or 0 if it does not exist. Used by the simulator's checks."""
         entry = self._entries.get(notice)
         return 0 if entry is None else entry.fence
 
     async def jobs(self, limit: int) -> list[FanOut]:
-        """Open jobs, oldest first."""
+        """Return the unfinished jobs, oldest first."""
         self._check_open()
         return [replace(job) for job in list(self._jobs.values())[:limit]]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
         self._check_open()
-        standing = self._jobs.get((job.partition, job.seq))
-        if standing is None or standing.after_arrival != job.after_arrival:
+        stored = self._jobs.get((job.partition, job.seq))
+        if stored is None or stored.after_arrival != job.after_arrival:
             raise Fenced(f"job {job.partition}/{job.seq} is not at arrival {job.after_arrival} any more")
         for notice in notices:
             self._add(notice)
         if upto_arrival is None:
             del self._jobs[job.partition, job.seq]
         else:
-            standing.after_arrival = upto_arrival
+            stored.after_arrival = upto_arrival
 
     async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
         self._check_open()
@@ -158,7 +161,7 @@ class MemoryNotices(MemoryDeliveries):
     async def hold(self, partition: int, upto_seq: int) -> int:
         self._check_open()
         self._held[partition] = max(upto_seq, self._held.get(partition, 0))
-        theirs = [
+        entries = [
             entry
             for entry in self._entries.values()
             if entry.notice.partition == partition
@@ -166,9 +169,9 @@ class MemoryNotices(MemoryDeliveries):
             and entry.status in OPEN
             and not entry.held
         ]
-        for entry in theirs:
+        for entry in entries:
             entry.hold()
-        return len(theirs)
+        return len(entries)
 
     async def release(self, *, send: bool) -> int:
         self._check_open()
@@ -214,7 +217,7 @@ class MemoryNotices(MemoryDeliveries):
                 self._advance_lines(now_ms)
 
     def _due(self, now_ms: int) -> dict[str, list[Entry]]:
-        """The due notices by target."""
+        """Return the due notices by target."""
         due: dict[str, list[Entry]] = {}
         for entry in self._live.values():
             if entry.due_ms is not None and entry.due_ms <= now_ms and entry.status in WAITING:
@@ -224,27 +227,32 @@ class MemoryNotices(MemoryDeliveries):
     def _allowed(
         self, name: str, due: list[Entry], now_ms: int, limit: int, target_limit: ConcurrencyLimit
     ) -> list[Entry]:
-        """The notices that the target's limits allow now. Those that must wait behind another lose their due
-        time."""
+        """Return the due notices that the target's limits allow now.
+
+        Ordered notices that must wait for an earlier one lose their due time.
+        """
         target = self._targets.get(name, Target(name))
         if target.blocked_until_ms > now_ms:
             return []
-        most = target_limit.most if target.state is TargetState.CLOSED else min(1, target_limit.most)
+        max_count = target_limit.most if target.state is TargetState.CLOSED else min(1, target_limit.most)
         if target_limit.rate_per_s:
-            most = min(
-                most, room(self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst)
+            max_count = min(
+                max_count,
+                room(self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst),
             )
-        free: list[Entry] = []
+        ready: list[Entry] = []
         for entry in due:
             if entry.status is NoticeStatus.PENDING and self._behind(entry):
                 entry.due_ms = None
             else:
-                free.append(entry)
-        free.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
-        return list(islice(self._unblocked(free, now_ms), max(0, min(most, limit))))
+                ready.append(entry)
+        ready.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
+        return list(islice(self._unblocked(ready, now_ms), max(0, min(max_count, limit))))
 
     def _unblocked(self, due: list[Entry], now_ms: int) -> Iterator[Entry]:
-        """Leaves out mails that wait for earlier ones of their order, and postpones them."""
+        """Yield the notices that need not wait for an earlier mail of their order, and postpone the
+        others.
+        """
         threads: dict[str, list[Entry]] = {}
         for entry in self._live.values():
             thread = entry.notice.thread or entry.notice.registration

@@ -25,12 +25,12 @@ class MemoryNotificationSettings:
 
     async def put_endpoint(self, endpoint: Endpoint) -> None:
         self._check_open()
-        known = self._endpoints.get(endpoint.id)
-        if known is not None and known.organizer != endpoint.organizer:
+        stored = self._endpoints.get(endpoint.id)
+        if stored is not None and stored.organizer != endpoint.organizer:
             raise Rejected(f"endpoint {endpoint.id} is another organizer's")
-        if known is None:
-            theirs = sum(each.organizer == endpoint.organizer for each in self._endpoints.values())
-            if theirs >= limits.ENDPOINTS_PER_ORGANIZER_MAX:
+        if stored is None:
+            count = sum(other.organizer == endpoint.organizer for other in self._endpoints.values())
+            if count >= limits.ENDPOINTS_PER_ORGANIZER_MAX:
                 raise Rejected(f"an organizer has {limits.ENDPOINTS_PER_ORGANIZER_MAX} endpoints at the most")
         self._endpoints[endpoint.id] = endpoint
         self._revision += 1
@@ -41,14 +41,16 @@ class MemoryNotificationSettings:
 
     async def endpoints(self, organizer: str | None = None) -> list[Endpoint]:
         self._check_open()
-        found = (each for each in self._endpoints.values() if organizer in (None, each.organizer))
-        return sorted(found, key=lambda each: each.id)
+        matches = (
+            endpoint for endpoint in self._endpoints.values() if organizer in (None, endpoint.organizer)
+        )
+        return sorted(matches, key=lambda endpoint: endpoint.id)
 
     async def remove_endpoint(self, endpoint: str) -> bool:
         self._check_open()
         if self._endpoints.pop(endpoint, None) is None:
             return False
-        self._secrets = {id_: each for id_, each in self._secrets.items() if each.endpoint != endpoint}
+        self._secrets = {id_: secret for id_, secret in self._secrets.items() if secret.endpoint != endpoint}
         self._revision += 1
         return True
 
@@ -56,42 +58,44 @@ class MemoryNotificationSettings:
         self._check_open()
         if secret.endpoint not in self._endpoints:
             raise Rejected(f"there is no endpoint {secret.endpoint}")
-        for each in list(self._secrets.values()):
+        for other in list(self._secrets.values()):
             if (
-                each.endpoint == secret.endpoint
-                and each.ends_ms is not None
-                and each.ends_ms <= secret.created_ms
+                other.endpoint == secret.endpoint
+                and other.ends_ms is not None
+                and other.ends_ms <= secret.created_ms
             ):
-                del self._secrets[each.id]
-        theirs = [each for each in self._secrets.values() if each.endpoint == secret.endpoint]
-        if secret.id in self._secrets or len(theirs) >= limits.WEBHOOK_SECRETS_MAX:
+                del self._secrets[other.id]
+        existing = [other for other in self._secrets.values() if other.endpoint == secret.endpoint]
+        if secret.id in self._secrets or len(existing) >= limits.WEBHOOK_SECRETS_MAX:
             raise Rejected(f"an endpoint has {limits.WEBHOOK_SECRETS_MAX} secrets at the most, each once")
-        for each in theirs if others_end_ms is not None else ():
+        for other in existing if others_end_ms is not None else ():
             assert others_end_ms is not None
-            if each.scheme is secret.scheme and (each.ends_ms is None or each.ends_ms > others_end_ms):
-                self._secrets[each.id] = replace(each, ends_ms=others_end_ms)
+            if other.scheme is secret.scheme and (other.ends_ms is None or other.ends_ms > others_end_ms):
+                self._secrets[other.id] = replace(other, ends_ms=others_end_ms)
         self._secrets[secret.id] = secret
         self._revision += 1
 
     async def secrets(self, endpoints: Sequence[str]) -> list[SigningSecret]:
         self._check_open()
-        found = [each for each in self._secrets.values() if each.endpoint in endpoints]
-        return sorted(found, key=lambda each: (-each.created_ms, each.id))
+        matches = [secret for secret in self._secrets.values() if secret.endpoint in endpoints]
+        return sorted(matches, key=lambda secret: (-secret.created_ms, secret.id))
 
     async def end_secret(self, secret: str, ends_ms: int) -> bool:
         self._check_open()
-        known = self._secrets.get(secret)
-        if known is None:
+        stored = self._secrets.get(secret)
+        if stored is None:
             return False
-        self._secrets[secret] = replace(known, ends_ms=ends_ms)
+        self._secrets[secret] = replace(stored, ends_ms=ends_ms)
         self._revision += 1
         return True
 
     async def suppress(self, suppressions: Sequence[Suppression]) -> int:
         self._check_open()
         before = len(self._suppressions)
-        for each in suppressions:
-            self._suppressions.setdefault((each.organizer, each.address, each.category), each)
+        for suppression in suppressions:
+            self._suppressions.setdefault(
+                (suppression.organizer, suppression.address, suppression.category), suppression
+            )
         return len(self._suppressions) - before
 
     async def unsuppress(self, organizer: str, address: str, category: str) -> bool:
@@ -101,11 +105,11 @@ class MemoryNotificationSettings:
     async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
         self._check_open()
         wanted = set(asked)
-        found: dict[tuple[str, str], set[str]] = {}
+        by_address: dict[tuple[str, str], set[str]] = {}
         for organizer, address, category in self._suppressions:
             if (organizer, address) in wanted:
-                found.setdefault((organizer, address), set()).add(category)
-        return {each: frozenset(categories) for each, categories in found.items()}
+                by_address.setdefault((organizer, address), set()).add(category)
+        return {key: frozenset(categories) for key, categories in by_address.items()}
 
     async def suppressions(
         self, organizer: str, after: tuple[str, str] | None, limit: int
@@ -131,8 +135,8 @@ class MemoryNotificationSettings:
     ) -> NoticeTemplate | None:
         self._check_open()
         versions = self._templates.get((organizer, kind, locale), [])
-        found = (each for each in reversed(versions) if version in (None, each.version))
-        return next(found, None)
+        matches = (template for template in reversed(versions) if version in (None, template.version))
+        return next(matches, None)
 
     async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
         self._check_open()
@@ -149,14 +153,14 @@ class MemoryNotificationSettings:
 
     async def add_action(self, action: AdminAction) -> int:
         self._check_open()
-        for given in self._actions if action.request else ():
-            if given.request == action.request:
-                return given.seq
+        for stored in self._actions if action.request else ():
+            if stored.request == action.request:
+                return stored.seq
         self._actions.append(replace(action, seq=len(self._actions) + 1))
         return len(self._actions)
 
     async def add_actions(self, actions: Sequence[AdminAction]) -> list[int]:
-        return [await self.add_action(each) for each in actions]
+        return [await self.add_action(action) for action in actions]
 
     async def actions(self, after_seq: int, limit: int) -> list[AdminAction]:
         self._check_open()

@@ -1,4 +1,4 @@
-"""Reads of the memory ledger."""
+"""Queries on the in-memory ledger. The table `seats` holds tickets, and `spots` holds reserved seats."""
 
 from __future__ import annotations
 
@@ -56,12 +56,12 @@ class MemoryQueries:
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
         self._check_open()
-        theirs = [
+        events = [
             row.event
             for row in self._tables.events.values()
             if row.event.organizer == organizer and row.event.id > after and not _deleted(row)
         ]
-        return [self._view(event) for event in sorted(theirs, key=lambda event: event.id)[:limit]]
+        return [self._view(event) for event in sorted(events, key=lambda event: event.id)[:limit]]
 
     async def event_ids(self, organizer: str) -> list[str]:
         self._check_open()
@@ -70,37 +70,37 @@ class MemoryQueries:
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
         self._check_open()
-        found = self._tables.registrations.get(registration)
-        if found is None or (found.status is RegistrationStatus.DELETED and not deleted):
+        stored = self._tables.registrations.get(registration)
+        if stored is None or (stored.status is RegistrationStatus.DELETED and not deleted):
             return None
-        return found
+        return stored
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         self._check_open()
-        line = self._tables.arrivals.get(wanted.event, [])
-        found: list[Registration] = []
-        for index in range(bisect_right(line, after, key=lambda place: place[0]), len(line)):
-            registration = self._tables.registrations[line[index][1]]
+        arrivals = self._tables.arrivals.get(wanted.event, [])
+        matches: list[Registration] = []
+        for index in range(bisect_right(arrivals, after, key=lambda item: item[0]), len(arrivals)):
+            registration = self._tables.registrations[arrivals[index][1]]
             if not wanted.matches(registration):
                 continue
-            if len(found) == limit:
+            if len(matches) == limit:
                 break
-            found.append(registration)
-        return found
+            matches.append(registration)
+        return matches
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         self._check_open()
-        found: dict[str, str] = {}
+        earliest: dict[str, str] = {}
         for registration in registrations:
-            theirs = self._tables.persons.get((registration.event, registration.person), ())
+            person_ids = self._tables.persons.get((registration.event, registration.person), ())
             before = [
-                each
-                for each in map(self._tables.registrations.__getitem__, theirs)
-                if each.arrival < registration.arrival and each.status in ACTIVE
+                other
+                for other in map(self._tables.registrations.__getitem__, person_ids)
+                if other.arrival < registration.arrival and other.status in ACTIVE
             ]
             if before:
-                found[registration.id] = min(before, key=lambda each: each.arrival).id
-        return found
+                earliest[registration.id] = min(before, key=lambda other: other.arrival).id
+        return earliest
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
         self._check_open()
@@ -113,8 +113,8 @@ class MemoryQueries:
 
     async def waiting_ahead(self, registration: Registration) -> int:
         self._check_open()
-        line = self._tables.waiting.get(registration.event, [])
-        return bisect_left(line, registration.arrival, key=lambda place: place[0])
+        waitlist = self._tables.waiting.get(registration.event, [])
+        return bisect_left(waitlist, registration.arrival, key=lambda item: item[0])
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
         self._check_open()
@@ -129,26 +129,31 @@ class MemoryQueries:
         self, event: str, person: str, after: int, limit: int
     ) -> list[tuple[Decision, NumberedFact | None]]:
         self._check_open()
-        found = self._tables.decided_persons.get((event, person), [])
-        page = sorted((each for each in found if each.offset > after), key=lambda each: each.offset)[:limit]
+        decisions = self._tables.decided_persons.get((event, person), [])
+        page = sorted(
+            (decision for decision in decisions if decision.offset > after),
+            key=lambda decision: decision.offset,
+        )[:limit]
         partitions = self._tables.partitions
         return [
             (
-                each,
-                None if each.own_seq is None else partitions[each.partition].facts[each.own_seq - 1],
+                decision,
+                None
+                if decision.own_seq is None
+                else partitions[decision.partition].facts[decision.own_seq - 1],
             )
-            for each in page
+            for decision in page
         ]
 
     async def head(self, partition: int) -> Head | None:
         self._check_open()
-        found = self._tables.partitions.get(partition)
-        return None if found is None else found.head
+        stored = self._tables.partitions.get(partition)
+        return None if stored is None else stored.head
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         self._check_open()
-        found = self._tables.partitions.get(partition)
-        return [] if found is None else found.facts[max(0, after_seq) : max(0, after_seq) + limit]
+        stored = self._tables.partitions.get(partition)
+        return [] if stored is None else stored.facts[max(0, after_seq) : max(0, after_seq) + limit]
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
@@ -158,18 +163,18 @@ class MemoryQueries:
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         self._check_open()
-        found = self._tables.partitions.get(partition)
-        if found is None:
+        stored = self._tables.partitions.get(partition)
+        if stored is None:
             return None, None
-        batch = bisect_right(found.committed, offset, key=lambda each: each[0])
-        time = bisect_left(found.published, seq, key=lambda each: each[0])
+        batch = bisect_right(stored.committed, offset, key=lambda item: item[0])
+        publication = bisect_left(stored.published, seq, key=lambda item: item[0])
         return (
-            found.committed[batch][1] if batch < len(found.committed) else None,
-            found.published[time][1] if time < len(found.published) else None,
+            stored.committed[batch][1] if batch < len(stored.committed) else None,
+            stored.published[publication][1] if publication < len(stored.published) else None,
         )
 
     async def barrier(self) -> None:
-        """Reads in memory are always linearizable."""
+        """Return at once, because reads in memory are always linearizable."""
         self._check_open()
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
@@ -178,21 +183,27 @@ class MemoryQueries:
             yield row
 
     def own_rows(self) -> Iterator[tuple[str, tuple[object, ...]]]:
-        """The same without a copy, for a ledger that does not change meanwhile."""
+        """Yield the canonical rows without taking a snapshot. The ledger must not change meanwhile."""
         return canonical_rows(self._tables)
 
     def row_count(self) -> int:
         """How many rows there are."""
         tables = self._tables
-        logged = sum(len(each.decisions) + len(each.facts) for each in tables.partitions.values())
+        logged = sum(
+            len(partition.decisions) + len(partition.facts) for partition in tables.partitions.values()
+        )
         states = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.seats)
         return len(tables.partitions) + logged + states
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         self._check_open()
-        found = self._tables.partitions.get(partition)
-        decisions = [] if found is None else found.decisions
-        return {each.offset: each.detail for each in decisions if each.outcome is Outcome.QUARANTINED}
+        stored = self._tables.partitions.get(partition)
+        decisions = [] if stored is None else stored.decisions
+        return {
+            decision.offset: decision.detail
+            for decision in decisions
+            if decision.outcome is Outcome.QUARANTINED
+        }
 
     def _check_open(self) -> None:
         if self._closed:
@@ -219,7 +230,7 @@ class MemoryQueries:
 
 
 def canonical_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
-    """The rows that a replay of the log reproduces: no owner, term, relay position or commit time."""
+    """Yield the rows that a replay of the log reproduces: no owner, term, relay position or commit time."""
     for number, partition in sorted(tables.partitions.items()):
         head = partition.head
         yield (
@@ -245,8 +256,8 @@ def canonical_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
         )
     yield from _seat_rows(tables)
     for event_id, seats in sorted(tables.spots.items()):
-        for spot, seat in sorted(seats.items()):
-            yield "spots", (event_id, spot, seat)
+        for seat_key, ticket_number in sorted(seats.items()):
+            yield "spots", (event_id, seat_key, ticket_number)
     for _, partition in sorted(tables.partitions.items()):
         for decision in partition.decisions:
             yield "decisions", _decision_row(decision)

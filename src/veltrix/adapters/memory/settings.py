@@ -20,7 +20,7 @@ class MemorySettingsStore:
 
 
 class MemoryClusterSettings:
-    """The settings as one process uses them; by default with its own store."""
+    """One process's access to the cluster settings. Without `store` it has a private store."""
 
     def __init__(self, store: MemorySettingsStore | None = None) -> None:
         self._store = store or MemorySettingsStore()
@@ -32,30 +32,28 @@ class MemoryClusterSettings:
         return self._store.documents[-1]
 
     async def set(self, document: SettingsDocument) -> None:
-        standing = self._store.documents[-1]
-        if document.version != standing.version + 1:
-            raise Rejected(
-                f"the current version is {standing.version}, so {document.version} is not the next"
-            )
+        current = self._store.documents[-1]
+        if document.version != current.version + 1:
+            raise Rejected(f"the current version is {current.version}, so {document.version} is not the next")
         self._store.documents.append(document)
         for event in self._store.waiting:
             event.set()
 
     async def version(self, number: int) -> SettingsDocument | None:
-        return next((each for each in await self.history() if each.version == number), None)
+        return next((document for document in await self.history() if document.version == number), None)
 
     async def history(self) -> list[SettingsDocument]:
         kept = self._store.documents[1:][-limits.SETTINGS_HISTORY_MAX :]
         return kept[::-1]
 
     async def watch(self) -> AsyncIterator[SettingsDocument]:
-        seen = None
+        previous = None
         while not self._closed:
             self._changed.clear()
-            standing = self._store.documents[-1]
-            if standing is not seen:
-                yield standing
-                seen = standing
+            current = self._store.documents[-1]
+            if current is not previous:
+                yield current
+                previous = current
             else:
                 await self._changed.wait()
 

@@ -1,4 +1,8 @@
-"""The ledger's tables as dictionaries, with the constraints that a database would enforce."""
+"""The ledger's tables as dictionaries, with the constraints that a database would enforce.
+
+As in the databases, `seats` holds tickets and `spots` holds reserved seats. An "exclusive" registration falls
+under its event's limit of one registration per e-mail address.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +19,13 @@ from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, spots_of
 
 _ADMITTED = ACTIVE - UNDECIDED
-"""What the index `one_per_email` of the databases covers. The rules count applications and entries too."""
+"""The statuses that the databases' index `one_per_email` covers. The rules also count undecided ones."""
 _MAY_ARRIVE_ANEW = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
 
 
 @dataclass(slots=True)
 class PoolRecord:
-    """A pool's numbers; `0 <= taken <= ceiling` always holds."""
+    """A pool's seat counts. `0 <= taken <= ceiling` always holds."""
 
     capacity: int
     taken: int
@@ -79,7 +83,7 @@ class Tables:
     spots: dict[str, dict[str, int]] = field(default_factory=dict)
 
     def check(self, changes: Changes) -> Staged:
-        """The new rows of the batch. Changes nothing; raises `Fenced` or `Rejected`."""
+        """Validate a batch and return its new rows without storing them. Raises `Fenced` or `Rejected`."""
         partition = self.partitions.get(changes.partition)
         if partition is None or partition.head.term != changes.term:
             raise Fenced(f"partition {changes.partition} is not owned under term {tuple(changes.term)}")
@@ -100,9 +104,9 @@ class Tables:
     def apply(self, changes: Changes, staged: Staged, now_ms: int) -> None:
         """Store the rows of a checked batch. `now_ms` is the ledger's time."""
         for event_id, row in staged.events.items():
-            known = self.events.get(event_id)
-            if known is not None and known.event.spec.slug != row.event.spec.slug:
-                self.slugs.pop((known.event.organizer, known.event.spec.slug), None)
+            stored = self.events.get(event_id)
+            if stored is not None and stored.event.spec.slug != row.event.spec.slug:
+                self.slugs.pop((stored.event.organizer, stored.event.spec.slug), None)
             self.events[event_id] = row
             self.event_partition.setdefault(event_id, changes.partition)
             self.slugs[row.event.organizer, row.event.spec.slug] = event_id
@@ -130,16 +134,16 @@ class Tables:
                 self.decided_persons.setdefault((decision.event, decision.person), []).append(decision)
 
     def pools_of(self, event: Event) -> list[tuple[str, PoolRecord]]:
-        """An event's pools, in the order of its specification."""
+        """Return an event's pools, in the order of its specification."""
         keys = [key for key in pool_capacities(event.spec) if (event.id, key) in self.pools]
         return [(key, self.pools[event.id, key]) for key in keys]
 
     def frozen(self) -> Tables:
-        """A snapshot. Rows are replaced and never changed, so copying the containers is enough."""
+        """Return a snapshot. Rows are replaced and never mutated, so copying the containers is enough."""
         return Tables(
             {
-                number: replace(each, decisions=list(each.decisions), facts=list(each.facts))
-                for number, each in self.partitions.items()
+                number: replace(partition, decisions=list(partition.decisions), facts=list(partition.facts))
+                for number, partition in self.partitions.items()
             },
             dict(self.events),
             self.event_partition,
@@ -174,9 +178,9 @@ class Tables:
 
     def _stage_pools(self, staged: Staged, changes: Changes) -> None:
         for key in changes.pools_removed:
-            standing = self.pools.get(key)
-            if standing is not None and standing.taken:
-                raise Rejected(f"pool {key[1]!r} of {key[0]} has {standing.taken} seats taken")
+            stored = self.pools.get(key)
+            if stored is not None and stored.taken:
+                raise Rejected(f"pool {key[1]!r} of {key[0]} has {stored.taken} seats taken")
             staged.pools[key] = None
         for row in changes.pools:
             key = row.event, row.pool
@@ -225,14 +229,17 @@ class Tables:
             holders[key] = registration.id
 
     def _stage_spots(self, staged: Staged, changes: Changes) -> None:
-        for event, spot, seat in spots_of(changes):
+        for event, seat_key, ticket_number in spots_of(changes):
             if event not in staged.spots:
                 stored = self.spots.get(event, {}).items()
                 staged.spots[event] = {
                     key: owner for key, owner in stored if (event, owner) not in staged.seats
                 }
-            if spot is not None and staged.spots[event].setdefault(spot, seat) != seat:
-                raise Rejected(f"spot {spot!r} of {event} has two tickets")
+            if (
+                seat_key is not None
+                and staged.spots[event].setdefault(seat_key, ticket_number) != ticket_number
+            ):
+                raise Rejected(f"spot {seat_key!r} of {event} has two tickets")
 
     def _stage_seats(self, staged: Staged, registration: Registration) -> None:
         if len({ticket.number for ticket in registration.seats}) != len(registration.seats):
@@ -246,8 +253,8 @@ class Tables:
 
     def _one_per_email(self, event: str, staged: Staged, changes: Changes) -> bool:
         """Whether the event allowed only one registration for each e-mail address during the whole batch."""
-        standing, row = self.events.get(event), staged.events.get(event)
-        specs = [each.event.spec for each in (standing, row) if each is not None]
+        stored, row = self.events.get(event), staged.events.get(event)
+        specs = [version.event.spec for version in (stored, row) if version is not None]
         for numbered in changes.facts:
             after = numbered.fact.event_after
             if after is not None and after.id == event:
@@ -270,16 +277,16 @@ class Tables:
     def _index(self, registration: Registration, partition: int, exclusive: bool, now_ms: int) -> None:
         before = self.registrations.get(registration.id)
         key = registration.event, registration.person
-        place = registration.arrival, registration.id
+        arrival_key = registration.arrival, registration.id
         self.registrations[registration.id] = registration
         self.persons.setdefault(key, set()).add(registration.id)
         if before is None:
             self.registration_partition[registration.id] = partition
-            insort(self.arrivals.setdefault(registration.event, []), place)
+            insort(self.arrivals.setdefault(registration.event, []), arrival_key)
         elif before.arrival != registration.arrival:
-            line = self.arrivals[before.event]
-            del line[bisect_left(line, (before.arrival, before.id))]
-            insort(line, place)
+            arrivals = self.arrivals[before.event]
+            del arrivals[bisect_left(arrivals, (before.arrival, before.id))]
+            insort(arrivals, arrival_key)
         if exclusive:
             self.exclusive.add(registration.id)
             if registration.status in _ADMITTED:
@@ -287,13 +294,13 @@ class Tables:
         else:
             self.exclusive.discard(registration.id)
         if registration.status is RegistrationStatus.WAITLISTED:
-            insort(self.waiting.setdefault(registration.event, []), place)
+            insort(self.waiting.setdefault(registration.event, []), arrival_key)
         elif registration.waits():
             self.waiting_for_addons.setdefault(registration.event, set()).add(registration.id)
         self._index_hold(before, registration, now_ms)
 
     def _index_hold(self, before: Registration | None, after: Registration, now_ms: int) -> None:
-        """The full duration of a hold counts from its commit, so that a late decision does not shorten it."""
+        """Record when a hold ends, counting from its commit so that a late decision does not shorten it."""
         deadline = after.hold_deadline_ms
         if deadline is None:
             self.hold_ends.pop(after.id, None)

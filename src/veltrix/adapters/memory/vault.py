@@ -1,4 +1,4 @@
-"""Keys in memory."""
+"""The in-memory vault of encryption keys."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ class MemoryVault:
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         self._check_open()
-        made: list[tuple[str, bytes]] = []
+        new_keys: list[tuple[str, bytes]] = []
         for _ in range(count):
             self._made += 1
-            made.append((f"{KEY}{self._tag}{self._made:016x}", self._entropy.token(KEY_BYTES)))
-        self._keys.update(made)
-        return made
+            new_keys.append((f"{KEY}{self._tag}{self._made:016x}", self._entropy.token(KEY_BYTES)))
+        self._keys.update(new_keys)
+        return new_keys
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
         self._check_open()

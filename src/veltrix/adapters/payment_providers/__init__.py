@@ -1,1 +1,1 @@
-"""Payment providers by plain HTTP."""
+"""Adapters for the HTTP APIs of payment providers."""

@@ -1,4 +1,4 @@
-"""Requests to payment providers. Nothing of their answers is logged, because they contain personal data."""
+"""Sends requests to payment providers. Responses are never logged, because they contain personal data."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ _LATER: Final = frozenset({409, 425})
 _DENIED: Final = {401: Rejected, 403: NotPermitted}
 _DETAIL_MAX_CHARS: Final = 300
 _CREDENTIAL: Final = re.compile(r"[\w*]*\*[\w*]*|\b(?:acct|[a-z]k_test|[a-z]k_live)_[\w*]+")
-"""Stripe quotes the account's id, and the key with its middle masked."""
+"""Matches credentials in error messages: Stripe quotes the account id and the partly masked key."""
 _PATH: Final = re.compile(r"(/[\w-][\w.-]{0,254})+", re.ASCII)
-"""Paths contain ids from requests and webhooks. No id may break the URL, begin a query or be `..`."""
+"""Matches safe paths. Ids from requests and webhooks must not break the URL, begin a query or be `..`."""
 
 T = TypeVar("T")
 
@@ -39,12 +39,11 @@ class Invalid(Rejected):
 
 class ProviderMetrics(Protocol):
     def provider_request(self, provider: str, outcome: str) -> None:
-        """A request ended as `ok`, `refused`, `throttled` or `failed`."""
+        """Count a request with the outcome `ok`, `refused`, `throttled` or `failed`."""
 
 
 class _Explained(msgspec.Struct):
-    """Why a request was refused. Only a `message` about the key is shown: others may quote what people
-    typed."""
+    """The reason for a refusal. `message` is shown only for 401 and 403, since it may quote user input."""
 
     code: str = ""
     param: str = ""
@@ -58,7 +57,7 @@ class _Refused(_Explained):
 
 
 class ProviderHttp:
-    """Requests to one provider."""
+    """The HTTP client for one provider's API."""
 
     def __init__(
         self, name: str, base_url: str, headers: dict[str, str], metrics: ProviderMetrics | None, route: Route
@@ -82,8 +81,10 @@ class ProviderHttp:
         form: dict[str, str] | None = None,
         json: dict[str, Any] | None = None,
     ) -> T:
-        """Send a request, and read the answer as this type; `key` makes it safe to repeat. Raises the errors
-        of the port."""
+        """Send a request and decode the response as `type_`.
+
+        `key` is the idempotency key. Raises a `PortError` on failure.
+        """
         if not _PATH.fullmatch(path):
             raise Rejected(f"{self._name} has no ids of this form")
         headers = {"authorization": f"Bearer {secret}"} | ({"idempotency-key": key} if key else {})
@@ -94,13 +95,13 @@ class ProviderHttp:
             headers["content-type"], body = "application/json", msgspec.json.encode(json)
         send = partial(self._transport.send, method, url, self._headers | headers, body)
         try:
-            status, answer = await self.interceptor(f"{method} {path}", send)
+            status, response_body = await self.interceptor(f"{method} {path}", send)
         except (Unavailable, OutcomeUnknown):
             self._count("failed")
             raise
         outcome = "failed"
         try:
-            content, outcome = self._content(status, answer, type_, secret), "ok"
+            content, outcome = self._content(status, response_body, type_, secret), "ok"
         except Rejected:
             outcome = "refused"
             raise
@@ -119,7 +120,7 @@ class ProviderHttp:
         if self._metrics is not None:
             self._metrics.provider_request(self._name.lower(), outcome)
 
-    def _content(self, status: int, answer: bytes, type_: type[T], secret: str) -> T:
+    def _content(self, status: int, response_body: bytes, type_: type[T], secret: str) -> T:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             raise TooManyRequests(f"{self._name} takes no more requests for now")
         if status in _LATER:
@@ -128,15 +129,15 @@ class ProviderHttp:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
         if status >= HTTPStatus.BAD_REQUEST:
             refusal = _DENIED.get(status, Invalid)
-            raise refusal(f"{self._name} refused ({status}): {_reason(status, answer, secret)}")
+            raise refusal(f"{self._name} refused ({status}): {_reason(status, response_body, secret)}")
         try:
-            return msgspec.json.decode(answer or b"{}", type=type_)
+            return msgspec.json.decode(response_body or b"{}", type=type_)
         except msgspec.DecodeError as error:
             raise OutcomeUnknown(f"{self._name} answered something else: {error}") from error
 
 
 class HttpProvider:
-    """What the adapters of all providers share."""
+    """The base class of the provider adapters."""
 
     _http: ProviderHttp
 
@@ -151,24 +152,32 @@ class HttpProvider:
 
 
 def minor_digits(currency: str) -> int:
-    """An account can still list a currency that ISO 4217 has retired."""
+    """Return a currency's decimal places, or 2 for one that ISO 4217 has retired but an account still
+    lists.
+    """
     return MINOR_DIGITS.get(currency, 2)
 
 
 def opening_key(opening: Opening) -> str:
-    """With the time, because a restored backup gives a registration's payment id and attempt again."""
+    """Return the idempotency key for opening a payment.
+
+    It includes the closing time, because payment ids and attempt numbers repeat after a backup is restored.
+    """
     return f"{opening.id}-{opening.attempt}-{opening.closes_ms}"
 
 
 def refund_key(order: RefundOrder) -> str:
-    """The key of a refund's attempt. Two attempts share one: the provider may still work on the first, and
-    repeats only its answer under the same key. Under the next key it would begin again after a failure."""
+    """Return the idempotency key for a refund attempt.
+
+    Two consecutive attempts share a key, because the provider may still be processing the first. Under the
+    same key it only repeats its response, so recovering from a failure needs the next key.
+    """
     return f"{order.id}-{(order.attempt + 1) // 2}"
 
 
-def _reason(status: int, answer: bytes, secret: str) -> str:
+def _reason(status: int, response_body: bytes, secret: str) -> str:
     try:
-        refusal = msgspec.json.decode(answer, type=_Refused)
+        refusal = msgspec.json.decode(response_body, type=_Refused)
     except msgspec.DecodeError:
         return "without a reason"
     error = refusal.error or refusal

@@ -17,17 +17,19 @@ async def open_with_methods(
     create: Callable[[Sequence[str], str], Awaitable[_T]],
     opening: Opening,
     methods: Sequence[str],
-    cards: str,
+    card_method: str,
 ) -> _T:
-    """Call `create` with the methods that take the currency, and an idempotency key. Falls back to `cards`,
-    since other limits depend on the account: its country, and what is activated there."""
+    """Call `create` with the methods that support the currency, and an idempotency key.
+
+    Falls back to `card_method`, since other restrictions depend on the account's country and active methods.
+    """
     currency, key = opening.currency, opening_key(opening)
     if opening.only_method:
         return await create([opening.only_method], key)
-    fitting = [method for method in methods if ONLY_CURRENCY.get(method, currency) == currency]
-    if fitting in ([], [cards]):
-        return await create([cards], key)
+    supported = [method for method in methods if ONLY_CURRENCY.get(method, currency) == currency]
+    if supported in ([], [card_method]):
+        return await create([card_method], key)
     try:
-        return await create(fitting, key)
+        return await create(supported, key)
     except Invalid:
-        return await create([cards], f"{key}-cards")
+        return await create([card_method], f"{key}-cards")

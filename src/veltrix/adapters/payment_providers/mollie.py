@@ -1,4 +1,4 @@
-"""Mollie: people choose how to pay on its page."""
+"""The adapter for the payment provider Mollie, with its hosted checkout page."""
 
 from __future__ import annotations
 
@@ -63,14 +63,17 @@ _LOCALES: Final = (
     "ca_ES cs_CZ da_DK de_DE de_AT de_CH el_GR en_GB en_US es_ES fi_FI fr_FR fr_BE hu_HU is_IS it_IT lt_LT "
     "lv_LV nb_NO nl_NL nl_BE pl_PL pt_PT sk_SK sl_SI sv_SE tr_TR"
 )
-"""Those of Mollie's pages. A language's first is its default."""
+"""The locales of Mollie's checkout page. The first of each language is its default."""
 _PRIVATE_DOMAINS: Final = (".localhost", ".local", ".internal", ".lan", ".home.arpa", ".test")
 _EQUAL_REFUND_MS: Final = 61 * 60_000
 """Mollie refuses a second refund of the same amount for an hour. Its clock may differ from ours."""
 _ID_MAX_CHARS: Final = 64
 _LISTED: Final = 250
 _TRANSACTIONS_LISTED: Final = 20
-"""Each takes another request. The first page has only one, so that it is as recent as the balance."""
+"""Small, because each transaction needs a further request.
+
+The first page has only one transaction, so that it is as recent as the balance.
+"""
 _PAYOUT_STATES: Final = {"paidout": PayoutState.DONE, "failed": PayoutState.FAILED}
 _KINDS: Final = {
     "payments": MovementKind.PAYMENT,
@@ -173,8 +176,11 @@ class _Settlements(msgspec.Struct):
 
 
 class _Settled(msgspec.Struct):
-    """A payment, a refund or a chargeback in a settlement. `settled` is in the settlement's currency,
-    negative if it left, and missing if the money did not pass through Mollie, as with PayPal."""
+    """A payment, refund or chargeback in a settlement.
+
+    `settled` is in the settlement's currency. It is negative for outgoing money, and missing if the money did
+    not pass through Mollie, as with PayPal.
+    """
 
     id: str
     created: datetime = msgspec.field(name="createdAt")
@@ -235,7 +241,7 @@ class _Profile(msgspec.Struct):
 
 
 class Mollie(HttpProvider):
-    """Mollie's API, version 2. `url` is another address, for tests."""
+    """A client for version 2 of Mollie's API. Tests override `url`."""
 
     def __init__(
         self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
@@ -243,9 +249,12 @@ class Mollie(HttpProvider):
         self._http = ProviderHttp("Mollie", url, {}, metrics, route)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
-        """Create a payment. Mollie refuses a webhook that it cannot reach; without one, polls find the
-        result. Without methods, it offers all that are activated, including bank transfers that outlast any
-        hold. That is the last resort, for an account without cards."""
+        """Create a payment.
+
+        Mollie rejects unreachable webhook URLs, so a private one is omitted and polling finds the result. As
+        a last resort, for an account without cards, no methods are named. Mollie then offers all active ones,
+        including bank transfers, which take longer than any hold.
+        """
         body: dict[str, Any] = {
             "amount": _amount(opening.amount_minor, opening.currency),
             "description": opening.title,
@@ -272,7 +281,7 @@ class Mollie(HttpProvider):
             return _payment(await create((), f"{opening_key(opening)}-any"))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """The payment."""
+        """Fetch the payment's current state."""
         return _payment(await self._http.ask("GET", f"/v2/payments/{payment}", account.secret, _Payment))
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
@@ -287,7 +296,7 @@ class Mollie(HttpProvider):
             return await self.look(account, payment)
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Refund a part of a payment, unless it was done: Mollie forgets keys after an hour."""
+        """Create a refund unless it already exists. Mollie forgets idempotency keys after an hour."""
         path = f"/v2/payments/{order.reference}/refunds"
         earlier = await self.refunds(account, order.reference, order.currency)
         for refund in earlier:
@@ -317,14 +326,17 @@ class Mollie(HttpProvider):
         await self._http.ask("DELETE", f"/v2/payments/{reference}/refunds/{refund}", account.secret, _Empty)
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """Only an API key can read its own profile, and API keys have every permission. The profiles of an
-        organization share its balance, so they are one account."""
+        """Validate the API key and identify the account.
+
+        Only an API key can read its own profile, and API keys have every permission. The profiles of an
+        organization share its balance, so they count as one account.
+        """
         profile = await self._http.ask("GET", "/v2/profiles/me", account.secret, _Profile)
         organization = profile.links.dashboard and re.search(r"org_\w+", profile.links.dashboard.href)
         return AccountFound(profile.name, _is_test(account), id=organization[0] if organization else "")
 
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
-        """Only the access token can lack a permission. Payouts list payments and refunds."""
+        """Test a permission, which only the access token can lack. Payouts also need payments and refunds."""
         if permission is Permission.KEY:
             await self.check(account)
         elif permission is Permission.BALANCE:
@@ -336,55 +348,54 @@ class Mollie(HttpProvider):
                     await self._http.ask("GET", path, account.books_secret, _Empty, query={"limit": 1})
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
-        """Each payment names its webhook."""
+        """Register nothing, because each payment carries its own webhook URL."""
         return ""
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
     ) -> str | None:
-        """Mollie names its payment, and signs nothing: what it is about is read from Mollie."""
+        """Return our payment id for a webhook. Webhooks are unsigned, so the id is fetched from Mollie."""
         payment = parse_qs(body.decode("ascii", "replace")).get("id", [""])[0]
         if not payment.replace("_", "").isalnum() or len(payment) > _ID_MAX_CHARS:
             raise Rejected("it names no payment")
-        found = await self._http.ask("GET", f"/v2/payments/{payment}", account.secret, _Payment)
-        return _text(found.metadata, "payment") or None
+        fetched = await self._http.ask("GET", f"/v2/payments/{payment}", account.secret, _Payment)
+        return _text(fetched.metadata, "payment") or None
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
-        """Settlements. Mollie shows them only to an organization's access token."""
+        """List settlements, which Mollie shows only to an organization's access token."""
         query, secret = _page_from(after), _books_secret(account)
-        if _is_test(account):  # the token would list those of real money
+        if _is_test(account):  # the token would list live settlements
             return Page([])
-        found = await self._http.ask("GET", "/v2/settlements", secret, _Settlements, query=query)
-        return Page([_payout(each) for each in found.embedded.settlements], found.links.start)
+        page = await self._http.ask("GET", "/v2/settlements", secret, _Settlements, query=query)
+        return Page([_payout(settlement) for settlement in page.embedded.settlements], page.links.start)
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        """A settlement."""
+        """Fetch one settlement."""
         path = f"/v2/settlements/{payout}"
         return _payout(await self._http.ask("GET", path, _books_secret(account), _Settlement))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
-        """The parts of a settlement, one after the other. Fees come first: Mollie does not say for which
-        payment they are."""
-        path, secret, moved = f"/v2/settlements/{payout}", _books_secret(account), list[Movement]()
+        """List a settlement's fees, payments, refunds and chargebacks. Fees are not linked to payments."""
+        path, secret, movements = f"/v2/settlements/{payout}", _books_secret(account), list[Movement]()
         if not after:
             settlement = await self._http.ask("GET", path, secret, _Settlement)
-            moved = list(_costs(settlement))
+            movements = list(_costs(settlement))
         part, _, start = (after or "payments/").partition("/")
-        found = await self._http.ask("GET", f"{path}/{part}", secret, _SettledPage, query=_page_from(start))
-        for item in found.embedded.get(part, ()):
+        page = await self._http.ask("GET", f"{path}/{part}", secret, _SettledPage, query=_page_from(start))
+        for item in page.embedded.get(part, ()):
             if item.settled is not None:
                 amount_minor, currency = _minor(item.settled), item.settled.currency
-                ours = _text(item.metadata, "payment") or await self._payment_of(account, item.payment)
-                moved.append(
-                    Movement(item.id, _KINDS[part], amount_minor, 0, currency, _ms(item.created), ours)
+                payment_id = _text(item.metadata, "payment") or await self._payment_of(account, item.payment)
+                movements.append(
+                    Movement(item.id, _KINDS[part], amount_minor, 0, currency, _ms(item.created), payment_id)
                 )
-        if found.links.start:
-            return Page(moved, f"{part}/{found.links.start}")
+        if page.links.start:
+            return Page(movements, f"{part}/{page.links.start}")
         later = list(_KINDS)[list(_KINDS).index(part) + 1 :]
-        return Page(moved, f"{later[0]}/" if later else "")
+        return Page(movements, f"{later[0]}/" if later else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
-        """The primary balance."""
+        """Return the primary balance, including pending money."""
         balance = await self._http.ask(
             "GET", _BALANCE, _books_secret(account), _Balance, query=_mode(account)
         )
@@ -394,7 +405,7 @@ class Mollie(HttpProvider):
         }
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
-        """A deduction that is no fee becomes a movement of its own."""
+        """List balance transactions. Each deduction other than a fee becomes a separate movement."""
         path, movements = f"{_BALANCE}/transactions", list[Movement]()
         query = _page_from(after) | {"limit": _TRANSACTIONS_LISTED if after else 1} | _mode(account)
         page = await self._http.ask("GET", path, _books_secret(account), _Transactions, query=query)
@@ -403,12 +414,12 @@ class Mollie(HttpProvider):
                 return Page(movements)
             context = item.context or {}
             # Mollie documents the context both with and without a level that is named after the type.
-            ours = await self._payment_of(account, _text(context.get(item.type, context), "paymentId"))
-            movements += _movements(item, ours)
+            payment_id = await self._payment_of(account, _text(context.get(item.type, context), "paymentId"))
+            movements += _movements(item, payment_id)
         return Page(movements, page.links.start)
 
     async def _payment_of(self, account: ProviderAccount, mollie_id: str) -> str:
-        """Our id of the payment, if it is one of ours."""
+        """Return our id for a Mollie payment, or "" if Veltrix did not create it."""
         if not mollie_id:
             return ""
         try:
@@ -420,20 +431,20 @@ class Mollie(HttpProvider):
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
-        """Payments, the newest first. Mollie lists them all, so the end is where they are older."""
+        """List paid payments, newest first. Mollie has no date filter, so paging stops before `since_ms`."""
         query = _page_from(after)
-        found = await self._http.ask("GET", "/v2/payments", account.secret, _Payments, query=query)
-        listed = found.embedded.payments
+        page = await self._http.ask("GET", "/v2/payments", account.secret, _Payments, query=query)
+        listed = page.embedded.payments
         known = [
-            _known(each)
-            for each in listed
-            if each.status == "paid" and since_ms <= _ms(each.created) <= until_ms
+            _known(payment)
+            for payment in listed
+            if payment.status == "paid" and since_ms <= _ms(payment.created) <= until_ms
         ]
-        over = not listed or _ms(listed[-1].created) < since_ms
-        return Page(known, "" if over else found.links.start)
+        is_last_page = not listed or _ms(listed[-1].created) < since_ms
+        return Page(known, "" if is_last_page else page.links.start)
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """Nothing has to be set up, but Mollie takes only a public URL."""
+        """Report the webhook as enabled if the URL is public. Mollie needs no other setup."""
         return NoticeEndpoint(enabled=True) if _is_public(url) else None
 
 
@@ -442,7 +453,7 @@ def _is_test(account: ProviderAccount) -> bool:
 
 
 def _mode(account: ProviderAccount) -> dict[str, str]:
-    """Unlike an API key, an access token serves both modes."""
+    """Return the query that selects test mode. Unlike an API key, an access token serves both modes."""
     return {"testmode": "true"} if _is_test(account) else {}
 
 
@@ -477,29 +488,31 @@ def _minor(amount: _Amount) -> int:
     return int(Decimal(amount.value).scaleb(minor_digits(amount.currency)))
 
 
-def _payment(found: _Payment) -> ProviderPayment:
-    """Mollie reports a dispute only as a chargeback, which is final unless it is reversed."""
-    withdrawn_minor = 0 if found.charged_back is None else _minor(found.charged_back)
-    state = _PAYMENT_STATES.get(found.status, ProviderPaymentState.OPEN)
-    bypass = Movement(found.id, MovementKind.PAYMENT, 0, 0, found.amount.currency, 0, detour=Detour.BYPASS)
+def _payment(payment: _Payment) -> ProviderPayment:
+    """Convert a Mollie payment. A dispute appears only as a chargeback, which is final unless reversed."""
+    withdrawn_minor = 0 if payment.charged_back is None else _minor(payment.charged_back)
+    state = _PAYMENT_STATES.get(payment.status, ProviderPaymentState.OPEN)
+    bypass = Movement(
+        payment.id, MovementKind.PAYMENT, 0, 0, payment.amount.currency, 0, detour=Detour.BYPASS
+    )
     return ProviderPayment(
-        found.id,
+        payment.id,
         state,
-        found.links.checkout.href if found.links.checkout is not None else "",
-        found.id,
-        _minor(found.amount) if state is ProviderPaymentState.PAID else 0,
+        payment.links.checkout.href if payment.links.checkout is not None else "",
+        payment.id,
+        _minor(payment.amount) if state is ProviderPaymentState.PAID else 0,
         disputed=withdrawn_minor > 0,
         withdrawn_minor=withdrawn_minor,
         dispute_status=DisputeStatus.LOST if withdrawn_minor else None,
-        refunded_minor=_minor(found.refunded) if found.refunded is not None else 0,
-        movements=(bypass,) if found.method == "paypal" else (),
-        is_test=found.mode == "test" if found.mode else None,
-        test_url=found.links.change_state.href if found.links.change_state else "",
+        refunded_minor=_minor(payment.refunded) if payment.refunded is not None else 0,
+        movements=(bypass,) if payment.method == "paypal" else (),
+        is_test=payment.mode == "test" if payment.mode else None,
+        test_url=payment.links.change_state.href if payment.links.change_state else "",
     )
 
 
 def _text(fields: object, *names: str) -> str:
-    """The first of these fields that has a text. Other shops' metadata need not be an object."""
+    """Return the first non-empty string among these fields. Other shops' metadata need not be an object."""
     values = [fields.get(name) for name in names] if isinstance(fields, dict) else []
     return next((value for value in values if isinstance(value, str) and value), "")
 
@@ -518,18 +531,20 @@ def _ms(at: datetime) -> int:
     return round(at.timestamp() * 1000)
 
 
-def _payout(found: _Settlement) -> Payout:
-    state = _PAYOUT_STATES.get(found.status, PayoutState.ON_ITS_WAY)
-    at_ms = _ms(found.settled or found.created)
-    return Payout(found.id, state, _minor(found.amount), found.amount.currency, at_ms)
+def _payout(settlement: _Settlement) -> Payout:
+    state = _PAYOUT_STATES.get(settlement.status, PayoutState.ON_ITS_WAY)
+    at_ms = _ms(settlement.settled or settlement.created)
+    return Payout(settlement.id, state, _minor(settlement.amount), settlement.amount.currency, at_ms)
 
 
-def _costs(found: _Settlement) -> Iterator[Movement]:
-    """The fees of a settlement."""
-    costs = [cost for months in found.periods.values() for month in months.values() for cost in month.costs]
+def _costs(settlement: _Settlement) -> Iterator[Movement]:
+    """Yield the fees of a settlement."""
+    costs = [
+        cost for months in settlement.periods.values() for month in months.values() for cost in month.costs
+    ]
     for number, cost in enumerate(costs):
-        name, currency = f"{found.id}-{number}", cost.gross.currency
-        yield Movement(name, MovementKind.FEE, 0, _minor(cost.gross), currency, _ms(found.created))
+        name, currency = f"{settlement.id}-{number}", cost.gross.currency
+        yield Movement(name, MovementKind.FEE, 0, _minor(cost.gross), currency, _ms(settlement.created))
 
 
 def _known(payment: _Payment) -> KnownPayment:

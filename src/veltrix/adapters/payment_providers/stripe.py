@@ -1,4 +1,4 @@
-"""Stripe: people pay on its Checkout page."""
+"""The adapter for the payment provider Stripe, with its hosted Checkout page."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ _EVENTS: Final = (
     "charge.dispute.funds_reinstated",
 )
 _RESERVES: Final = ("reserve", "payout_minimum_balance")
-"""Parts of the types of balance transactions that withhold or release money."""
+"""Substrings of the balance transaction types that withhold or release money."""
 _LISTED: Final = 100
 _PAYOUT_STATES: Final = {
     "paid": PayoutState.DONE,
@@ -160,7 +160,7 @@ class _Customer(msgspec.Struct):
 
 
 class _ListedSession(msgspec.Struct):
-    """Other shops' sessions may have no currency."""
+    """A Checkout session in a list. Sessions that other shops created may have no currency."""
 
     id: str
     payment_status: str
@@ -193,7 +193,7 @@ class _Payouts(msgspec.Struct):
 
 
 class _Source(msgspec.Struct):
-    """What moved money, or what an event is about."""
+    """The object that a balance transaction or a webhook event refers to."""
 
     object: str = ""
     client_reference_id: str | None = None
@@ -233,7 +233,7 @@ class _EvidenceDetails(msgspec.Struct, frozen=True):
 
 
 class _Dispute(msgspec.Struct):
-    """`amount` is in the payment's currency, and the balance transactions are in the account's."""
+    """A dispute. `amount` is in the payment's currency, and the balance transactions are in the account's."""
 
     amount: int = 0
     balance_transactions: list[_Movement] = []
@@ -270,7 +270,7 @@ class _Account(msgspec.Struct):
 
 
 class _Anything(msgspec.Struct):
-    """An answer whose content does not matter."""
+    """A response whose content is ignored."""
 
 
 class _Data(msgspec.Struct):
@@ -282,7 +282,7 @@ class _Event(msgspec.Struct):
 
 
 class Stripe(HttpProvider):
-    """Stripe's API. `url` is another address, for tests."""
+    """A client for Stripe's API. Tests override `url`."""
 
     def __init__(
         self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
@@ -290,8 +290,10 @@ class Stripe(HttpProvider):
         self._http = ProviderHttp("Stripe", url, {"stripe-version": VERSION}, metrics, route)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
-        """Create a Checkout session. Its parameters follow from the opening alone, or Stripe would refuse a
-        repeated request."""
+        """Create a Checkout session.
+
+        The parameters depend only on `opening`, because Stripe rejects a retry with different parameters.
+        """
         form = {
             "mode": "payment",
             "client_reference_id": opening.id,
@@ -306,7 +308,7 @@ class Stripe(HttpProvider):
             "payment_intent_data[description]": opening.title,
             "payment_intent_data[metadata][payment]": opening.id,
         }
-        if opening.email and opening.email.isascii():  # Stripe takes others for wrong, and asks without one
+        if opening.email and opening.email.isascii():  # Stripe rejects non-ASCII; its page then asks
             form["customer_email"] = opening.email
 
         async def create(methods: Sequence[str], key: str) -> _Session:
@@ -317,14 +319,14 @@ class Stripe(HttpProvider):
         return _payment(await open_with_methods(create, opening, account.methods, "card"))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """The session, with the fee of what was paid if the key may read it."""
+        """Fetch the session's current state, including the fee if the API key may read it."""
         path = f"/v1/checkout/sessions/{payment}"
         try:
-            found = await self._http.ask("GET", path, account.secret, _Session, query={"expand[]": _CHARGE})
+            session = await self._http.ask("GET", path, account.secret, _Session, query={"expand[]": _CHARGE})
         except Rejected:
-            found = await self._http.ask("GET", path, account.secret, _Session)
-        paid = _payment(found)
-        return await self._with_dispute(account, paid, found.currency) if paid.disputed else paid
+            session = await self._http.ask("GET", path, account.secret, _Session)
+        paid = _payment(session)
+        return await self._with_dispute(account, paid, session.currency) if paid.disputed else paid
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Expire the session. Stripe refuses that once it is complete."""
@@ -335,7 +337,7 @@ class Stripe(HttpProvider):
             return await self.look(account, payment)
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Refund a part of a payment, unless it was done: Stripe forgets keys after some days."""
+        """Create a refund unless it already exists. Stripe forgets idempotency keys after some days."""
         for refund in await self.refunds(account, order.reference, order.currency):
             if refund.order == order.id:
                 return refund
@@ -346,8 +348,8 @@ class Stripe(HttpProvider):
             "metadata[refund]": order.id,
         }
         key = refund_key(order)
-        made = await self._http.ask("POST", "/v1/refunds", account.secret, _Refund, key=key, form=form)
-        return _refund(made, order.currency)
+        created = await self._http.ask("POST", "/v1/refunds", account.secret, _Refund, key=key, form=form)
+        return _refund(created, order.currency)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         refunds = list[ProviderRefund]()
@@ -362,7 +364,7 @@ class Stripe(HttpProvider):
         raise Rejected("Stripe cancels only refunds that wait for the payer")
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """Try what the key must read and write. It need not read the account's name."""
+        """Test the key's required permissions and identify the account. Reading its name is optional."""
         for permission in _WRITE_PROBES:
             await self.probe(account, permission)
         owner, secret = await self._owner(account), account.secret
@@ -386,33 +388,31 @@ class Stripe(HttpProvider):
             await self._http.ask("GET", f"/v1/{resource}", account.secret, _Anything, query=query)
         if permission in _WRITE_PROBES:
             path, form = _WRITE_PROBES[permission]
-            with suppress(Invalid, Unavailable, OutcomeUnknown):  # only a refusal speaks against the key
+            with suppress(Invalid, Unavailable, OutcomeUnknown):  # only 401 and 403 mean that the key fails
                 await self._http.ask("POST", path, account.secret, _Anything, form=form)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
     ) -> str | None:
-        """A signed event."""
+        """Verify a webhook's signature, and return our id of the payment that it refers to."""
         if not _is_signed(account.notice_secret, headers.get(b"stripe-signature", b""), body, now_ms // 1000):
             raise Rejected("the signature does not match")
         try:
-            found = msgspec.json.decode(body, type=_Event).data.object
+            source = msgspec.json.decode(body, type=_Event).data.object
         except msgspec.DecodeError:
             raise Rejected("it is no event of Stripe") from None
-        return await self._payment_of(account, found) or None
+        return await self._payment_of(account, source) or None
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
-        """Payouts to the bank."""
         query = _page_after(after)
-        found = await self._http.ask("GET", "/v1/payouts", account.secret, _Payouts, query=query)
-        return Page([_payout(each) for each in found.data], found.data[-1].id if found.has_more else "")
+        page = await self._http.ask("GET", "/v1/payouts", account.secret, _Payouts, query=query)
+        return Page([_payout(payout) for payout in page.data], page.data[-1].id if page.has_more else "")
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        """A payout to the bank."""
         return _payout(await self._http.ask("GET", f"/v1/payouts/{payout}", account.secret, _Payout))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
-        """The balance transactions of a payout, which is one itself."""
+        """List the balance transactions in a payout, excluding the payout's own."""
         return await self._transactions(account, _page_after(after) | {"payout": payout}, without="payout")
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
@@ -439,23 +439,28 @@ class Stripe(HttpProvider):
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
-        """Complete sessions, with their refunds if the key may read charges."""
+        """List paid sessions, with their refunded amounts if the key may read charges."""
         query = _page_after(after) | {
             "created[gte]": since_ms // 1000,
             "created[lte]": until_ms // 1000,
             "status": "complete",
         }
-        path, whole = "/v1/checkout/sessions", {"expand[]": "data.payment_intent.latest_charge"}
+        path, expand = "/v1/checkout/sessions", {"expand[]": "data.payment_intent.latest_charge"}
         try:
-            found = await self._http.ask("GET", path, account.secret, _Sessions, query=query | whole)
+            page = await self._http.ask("GET", path, account.secret, _Sessions, query=query | expand)
         except Rejected:
-            found = await self._http.ask("GET", path, account.secret, _Sessions, query=query)
-        paid = [_known(each) for each in found.data if each.payment_status == "paid" and each.currency]
-        return Page(paid, found.data[-1].id if found.has_more else "")
+            page = await self._http.ask("GET", path, account.secret, _Sessions, query=query)
+        paid = [
+            _known(session) for session in page.data if session.payment_status == "paid" and session.currency
+        ]
+        return Page(paid, page.data[-1].id if page.has_more else "")
 
     async def _payment_of(self, account: ProviderAccount, source: _Source | str | None) -> str:
-        """Our id of the payment, if it is one of ours. Sessions name it, and charges and our own refunds have
-        it as metadata. Disputes, and refunds made in the dashboard, name only Stripe's payment."""
+        """Return our payment id for a Stripe object, or "" if it has none.
+
+        Sessions have the id as their reference, and charges and our own refunds as metadata. Disputes and
+        refunds made in the dashboard name only the payment intent.
+        """
         if not isinstance(source, _Source):
             return ""
         metadata = source.metadata or {}
@@ -467,28 +472,30 @@ class Stripe(HttpProvider):
     async def _with_dispute(
         self, account: ProviderAccount, payment: ProviderPayment, currency: str
     ) -> ProviderPayment:
-        """The payment with the cost, the deadline and the most urgent status of its disputes."""
+        """Return the payment with the cost, the deadline and the most urgent status of its disputes."""
         query = {"payment_intent": payment.reference, "limit": _LISTED}
         try:
-            found = await self._http.ask("GET", "/v1/disputes", account.secret, _Disputes, query=query)
+            disputes = await self._http.ask("GET", "/v1/disputes", account.secret, _Disputes, query=query)
         except Rejected:
             return replace(payment, dispute_status=DisputeStatus.UNKNOWN)
-        withdrawn = sum(_withdrawn(dispute, currency) for dispute in found.data)
+        withdrawn = sum(_withdrawn(dispute, currency) for dispute in disputes.data)
         withdrawn_minor = from_stripe(withdrawn, currency.upper())
-        moved = [movement for dispute in found.data for movement in dispute.balance_transactions]
-        fees = sum(movement.fee for movement in moved if movement.currency == currency)
+        movements = [movement for dispute in disputes.data for movement in dispute.balance_transactions]
+        fees = sum(movement.fee for movement in movements if movement.currency == currency)
         fee_minor = from_stripe(fees, currency.upper())
         known_minor = payment.fee_minor
-        due_s = [dispute.evidence_details.due_by for dispute in found.data if dispute.status in _UNANSWERED]
+        due_s = [
+            dispute.evidence_details.due_by for dispute in disputes.data if dispute.status in _UNANSWERED
+        ]
         statuses = {
-            _DISPUTE_STATUSES.get(dispute.status, DisputeStatus.NEEDS_RESPONSE) for dispute in found.data
+            _DISPUTE_STATUSES.get(dispute.status, DisputeStatus.NEEDS_RESPONSE) for dispute in disputes.data
         }
         return replace(
             payment,
             dispute_status=next((status for status in DisputeStatus if status in statuses), None),
             movements=(
                 *payment.movements,
-                *(_movement(item, default=MovementKind.DISPUTE) for item in moved),
+                *(_movement(item, default=MovementKind.DISPUTE) for item in movements),
             ),
             withdrawn_minor=withdrawn_minor,
             respond_by_ms=min(filter(None, due_s), default=0) * 1000,
@@ -496,17 +503,21 @@ class Stripe(HttpProvider):
         )
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """The webhook for this URL."""
+        """Return the state of the webhook endpoint for this URL, or None if there is none."""
         path, query = "/v1/webhook_endpoints", {"limit": _LISTED}
         listed = await self._http.ask("GET", path, account.secret, _Endpoints, query=query)
-        ours = [endpoint for endpoint in listed.data if endpoint.url == url]
-        enabled = [endpoint for endpoint in ours if endpoint.status == "enabled"]
+        matching = [endpoint for endpoint in listed.data if endpoint.url == url]
+        enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
         selected = {event for endpoint in enabled for event in endpoint.enabled_events}
         missing = tuple(event for event in _EVENTS if selected.isdisjoint((event, "*")))
-        return NoticeEndpoint(bool(enabled), missing) if ours else None
+        return NoticeEndpoint(bool(enabled), missing) if matching else None
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
-        """Stripe shows a signing secret only once, and a second webhook would get the first one refused."""
+        """Create a webhook endpoint and return its signing secret, or "" if the endpoint exists.
+
+        Stripe shows a secret only once, and with a second endpoint's secret we would reject the first's
+        events.
+        """
         if await self.endpoint(account, url):
             return ""
         form = {"url": url, "description": "Veltrix"}
@@ -517,55 +528,57 @@ class Stripe(HttpProvider):
 
 
 def to_stripe(amount_minor: int, currency: str) -> int:
-    """An amount in Stripe's units. Raises `Rejected` if Stripe cannot take it."""
-    ours = MINOR_DIGITS[currency]
-    theirs = _DIGITS.get(currency, ours)
-    whole, rest = divmod(amount_minor * int(10**theirs), int(10**ours))
-    if rest or (ours == 3 and whole % 10):
+    """Convert minor units to Stripe's units. Raises `Rejected` if Stripe cannot represent the amount."""
+    iso_digits = MINOR_DIGITS[currency]
+    stripe_digits = _DIGITS.get(currency, iso_digits)
+    amount, remainder = divmod(amount_minor * int(10**stripe_digits), int(10**iso_digits))
+    if remainder or (iso_digits == 3 and amount % 10):
         raise Rejected(f"Stripe cannot take {amount_minor} in the smallest unit of {currency}")
-    return whole
+    return amount
 
 
 def from_stripe(amount: int, currency: str) -> int:
-    """An amount of Stripe's in minor units."""
-    ours = minor_digits(currency)
-    return amount * int(10**ours) // int(10 ** _DIGITS.get(currency, ours))
+    """Convert Stripe's units to ISO 4217 minor units."""
+    iso_digits = minor_digits(currency)
+    return amount * int(10**iso_digits) // int(10 ** _DIGITS.get(currency, iso_digits))
 
 
-def _payment(found: _Session) -> ProviderPayment:
+def _payment(session: _Session) -> ProviderPayment:
     state = ProviderPaymentState.OPEN
-    if found.status == "expired":
+    if session.status == "expired":
         state = ProviderPaymentState.CLOSED
-    elif found.status == "complete" and found.payment_status == "paid":
+    elif session.status == "complete" and session.payment_status == "paid":
         state = ProviderPaymentState.PAID
-    currency, intent, fee_minor = found.currency.upper(), found.payment_intent, None
+    currency, intent, fee_minor = session.currency.upper(), session.payment_intent, None
     charge = intent.latest_charge if isinstance(intent, _Intent) else None
     balance = charge.balance_transaction if isinstance(charge, _Charge) else None
-    if isinstance(balance, _Movement) and balance.currency.upper() == currency:  # else in the account's
+    if isinstance(balance, _Movement) and balance.currency.upper() == currency:  # else the fee is converted
         fee_minor = from_stripe(balance.fee, currency)
     return ProviderPayment(
-        found.id,
+        session.id,
         state,
-        found.url or "",
+        session.url or "",
         intent.id if isinstance(intent, _Intent) else intent or "",
-        from_stripe(found.amount_total or 0, currency) if state is ProviderPaymentState.PAID else 0,
+        from_stripe(session.amount_total or 0, currency) if state is ProviderPaymentState.PAID else 0,
         fee_minor,
         isinstance(charge, _Charge) and charge.disputed,
         refunded_minor=from_stripe(charge.amount_refunded, currency) if isinstance(charge, _Charge) else None,
         movements=(_movement(balance, default=MovementKind.PAYMENT),)
         if isinstance(balance, _Movement)
         else (),
-        is_test=None if found.livemode is None else not found.livemode,
+        is_test=None if session.livemode is None else not session.livemode,
     )
 
 
 def _withdrawn(dispute: _Dispute, currency: str) -> int:
-    """What the bank has, in the payment's currency. Converted amounts do not cancel out when a dispute is
-    won, because the exchange rate has changed."""
-    moved = dispute.balance_transactions
-    if all(movement.currency == currency for movement in moved):
-        return -sum(movement.amount for movement in moved)
-    is_withdrawn = sum((movement.amount < 0) - (movement.amount > 0) for movement in moved) > 0
+    """Return the amount that a dispute has withdrawn, in the payment's currency.
+
+    Converted amounts do not cancel out when a dispute is won, because the exchange rate has changed.
+    """
+    movements = dispute.balance_transactions
+    if all(movement.currency == currency for movement in movements):
+        return -sum(movement.amount for movement in movements)
+    is_withdrawn = sum((movement.amount < 0) - (movement.amount > 0) for movement in movements) > 0
     return dispute.amount if is_withdrawn else 0
 
 
@@ -573,23 +586,25 @@ def _page_after(after: str) -> dict[str, Any]:
     return {"limit": _LISTED} | ({"starting_after": after} if after else {})
 
 
-def _payout(found: _Payout) -> Payout:
-    currency = found.currency.upper()
-    state = _PAYOUT_STATES.get(found.status, PayoutState.ON_ITS_WAY)
+def _payout(payout: _Payout) -> Payout:
+    currency = payout.currency.upper()
+    state = _PAYOUT_STATES.get(payout.status, PayoutState.ON_ITS_WAY)
     amount_minor, is_itemized = (
-        from_stripe(found.amount, currency),
-        found.reconciliation_status == "completed",
+        from_stripe(payout.amount, currency),
+        payout.reconciliation_status == "completed",
     )
-    return Payout(found.id, state, amount_minor, currency, found.arrival_date * 1000, is_itemized)
+    return Payout(payout.id, state, amount_minor, currency, payout.arrival_date * 1000, is_itemized)
 
 
-def _movement(found: _Movement, payment: str = "", default: MovementKind = MovementKind.OTHER) -> Movement:
-    currency, kind = found.currency.upper(), _KINDS.get(found.reporting_category, default)
-    amount, fee = from_stripe(found.amount, currency), from_stripe(found.fee, currency)
-    if kind is MovementKind.FEE:  # of no payment
+def _movement(
+    transaction: _Movement, payment: str = "", default: MovementKind = MovementKind.OTHER
+) -> Movement:
+    currency, kind = transaction.currency.upper(), _KINDS.get(transaction.reporting_category, default)
+    amount, fee = from_stripe(transaction.amount, currency), from_stripe(transaction.fee, currency)
+    if kind is MovementKind.FEE:  # a fee that belongs to no payment
         amount, fee = 0, fee - amount
-    detour = Detour.RESERVE if any(part in found.type for part in _RESERVES) else None
-    return Movement(found.id, kind, amount, fee, currency, found.created * 1000, payment, detour)
+    detour = Detour.RESERVE if any(part in transaction.type for part in _RESERVES) else None
+    return Movement(transaction.id, kind, amount, fee, currency, transaction.created * 1000, payment, detour)
 
 
 def _known(session: _ListedSession) -> KnownPayment:
@@ -626,7 +641,7 @@ def _refund(refund: _Refund, currency: str) -> ProviderRefund:
 
 
 def signature(secret: str, body: bytes, now_s: int) -> str:
-    """The header with which Stripe signs a notice."""
+    """Return the `Stripe-Signature` header for a webhook body."""
     return f"t={now_s},v1={_code(secret, b'%d' % now_s, body).decode()}"
 
 
@@ -635,10 +650,10 @@ def _code(secret: str, time: bytes, body: bytes) -> bytes:
 
 
 def _is_signed(secret: str, header: bytes, body: bytes, now_s: int) -> bool:
-    """Whether one of the signatures in the header is ours, and fresh."""
-    parts = [each.partition(b"=") for each in header.split(b",")]
+    """Return whether the header has a recent timestamp and a signature that matches the secret."""
+    parts = [part.partition(b"=") for part in header.split(b",")]
     times = [value for name, _, value in parts if name.strip() == b"t"]
     if not secret or len(times) != 1 or not times[0].isdigit() or abs(now_s - int(times[0])) > _TOLERANCE_S:
         return False
-    wanted = _code(secret, times[0], body)
-    return any(hmac.compare_digest(value, wanted) for name, _, value in parts if name.strip() == b"v1")
+    expected = _code(secret, times[0], body)
+    return any(hmac.compare_digest(value, expected) for name, _, value in parts if name.strip() == b"v1")

@@ -20,15 +20,15 @@ class Transport:
         )
 
     async def send(self, method: str, url: str, headers: dict[str, str], body: bytes) -> tuple[int, bytes]:
-        """The response's status and body. Raises `Unavailable` without a connection, or `OutcomeUnknown`."""
+        """Return the response's status and body. Raises `Unavailable` if not sent, or `OutcomeUnknown`."""
         headers = headers | {"user-agent": "Veltrix", "accept": "*/*", "accept-encoding": "identity"}
         try:
-            answer = await self._client.request(method, url, headers, body)
+            response = await self._client.request(method, url, headers, body)
         except NotSent as error:
             raise Unavailable(f"{self._name} cannot be reached: {error}") from error
         except Unanswered as error:
             raise OutcomeUnknown(f"{self._name} gave {error}") from error
-        return answer.status, answer.beginning
+        return response.status, response.beginning
 
     async def close(self) -> None:
         await self._client.close()

@@ -26,11 +26,11 @@ WITH added AS (
         ${_PARAMETERS + 3}::text[]) ON CONFLICT DO NOTHING
 ) {COMMIT}
 """
-"""With the columns of `guests_of` as further parameters. One statement is one transaction."""
+"""`COMMIT` with the columns of `guests_of` as further parameters. A single statement is atomic."""
 
 
 def with_spots(statement: str, parameters: int) -> str:
-    """The statement with the columns of `spots_of` as further parameters. The fence is checked first."""
+    """Extend a commit statement to store reserved seats after the fence check. Adds three parameters."""
     columns = ", ".join(f"${parameters + number}" for number in (1, 2, 3))
     return statement.replace(
         "SELECT ledger.commit_batch", f"SELECT ledger.commit_spots({columns}) FROM ledger.commit_batch"
@@ -38,15 +38,17 @@ def with_spots(statement: str, parameters: int) -> str:
 
 
 def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | None) -> list[Any]:
-    """The parameters for a batch.
+    """Return the parameters of `COMMIT` for a batch.
 
     `written` has the events as stored; unchanged ones are not sent again. Without `now_ms`, the full time of
     a hold counts from the server's clock.
     """
-    made = [each for each in changes.registrations if each.version == 1]
-    changed = [each for each in changes.registrations if each.version > 1]  # may be in the table already
+    created = [registration for registration in changes.registrations if registration.version == 1]
+    # Changed registrations may be in the table already.
+    changed = [registration for registration in changes.registrations if registration.version > 1]
     strict = _strict_events(changes)
-    snapshots = {id(each): encode_plain(each) for each in changes.registrations}  # facts embed the same ones
+    # Facts embed the same snapshots, so each is encoded only once.
+    snapshots = {id(registration): encode_plain(registration) for registration in changes.registrations}
     return [
         changes.partition,
         changes.term.epoch,
@@ -60,10 +62,19 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
         _wrong(changes),
         now_ms,
         [decision_row(decision) for decision in changes.decisions],
-        [encode_fact(each, snapshots.get(id(each.fact.registration), b"")) for each in changes.facts],
-        [registration_row(each, strict[each.event], snapshots[id(each)]) for each in made],
-        _seats(made),
-        [registration_row(each, strict[each.event], snapshots[id(each)]) for each in changed],
+        [
+            encode_fact(numbered, snapshots.get(id(numbered.fact.registration), b""))
+            for numbered in changes.facts
+        ],
+        [
+            registration_row(registration, strict[registration.event], snapshots[id(registration)])
+            for registration in created
+        ],
+        _seats(created),
+        [
+            registration_row(registration, strict[registration.event], snapshots[id(registration)])
+            for registration in changed
+        ],
         _seats(changed),
         [event for event in strict if event not in written],
         [event_row(row.event) for row in changes.events if written.get(row.event.id) is not row.event],
@@ -74,16 +85,16 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
 
 
 def _wrong(changes: Changes) -> str | None:
-    """Describes how a batch contradicts itself. The server raises it, after it has checked the fence."""
+    """Return an error message if the batch is inconsistent. The server raises it after checking the fence."""
     partition = changes.partition
-    offsets = [each.offset for each in changes.decisions if each.partition == partition]
+    offsets = [decision.offset for decision in changes.decisions if decision.partition == partition]
     if offsets != list(range(changes.old_offset, changes.new_offset)):
         return (
             f"decisions of partition {partition} are not one for each offset from "
             f"{changes.old_offset} to {changes.new_offset}"
         )
     first = changes.next_seq - len(changes.facts)
-    if [each.seq for each in changes.facts if each.partition == partition] != list(
+    if [fact.seq for fact in changes.facts if fact.partition == partition] != list(
         range(first, changes.next_seq)
     ):
         return f"facts of partition {partition} do not go on without a gap"
@@ -91,13 +102,15 @@ def _wrong(changes: Changes) -> str | None:
 
 
 def _strict_events(changes: Changes) -> dict[str, bool]:
-    """For each event of these registrations: whether it allowed one registration for each e-mail address.
+    """Return, for each event in the batch, whether it allowed only one registration per e-mail address.
 
     This covers the batch only; the server also checks what the event allowed before.
     """
     strict = {registration.event: True for registration in changes.registrations}
     after = [row.event for row in changes.events]
-    after += [each.fact.event_after for each in changes.facts if each.fact.event_after is not None]
+    after += [
+        numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
+    ]
     for event in after:
         if event.id in strict and not event.spec.one_per_email:
             strict[event.id] = False

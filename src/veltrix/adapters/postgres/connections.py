@@ -39,10 +39,12 @@ _WITHOUT_SYSTEM: Final = _WHO.format(system="0")
 
 
 class Age(NamedTuple):
-    """Orders primaries: one with a lower age is a former one, for example behind a network failure.
+    """The recency of a primary.
 
-    Each promotion increments the timeline. `pg_upgrade` starts again at 1, in a server with a new system
-    identifier. That begins with the time of its `initdb`, so the newer server has the higher one.
+    A lower value marks a former primary, such as one behind a network failure.
+
+    Each promotion increments the timeline. `pg_upgrade` restarts it at 1, in a server with a new system
+    identifier. The identifier begins with the time of `initdb`, so the newer server has the higher one.
     """
 
     system: int
@@ -57,7 +59,7 @@ class NotPrimary(Exception):
 
 
 _PASSING: Final = (NotPrimary, OSError, asyncpg.PostgresConnectionError, asyncpg.CannotConnectNowError)
-"""Errors that may pass by themselves, unlike a wrong password. (A `TimeoutError` is an `OSError`.)"""
+"""Errors that a retry may resolve, unlike a wrong password. (A `TimeoutError` is an `OSError`.)"""
 
 
 class QuietConnection(Connection):
@@ -71,9 +73,10 @@ class QuietConnection(Connection):
 
 @dataclass(slots=True, eq=False)
 class Link:
-    """A connection to the primary. `generation`: the pool increments its own when it suspects a failover.
+    """A connection to the primary.
 
-    `warned` holds a WARNING of the server. That is the only sign that a commit was not replicated.
+    The link is stale if `generation` is below the pool's, which rises when a failover is suspected. `warned`
+    holds a WARNING of the server, the only sign that a commit was not replicated.
     """
 
     connection: Connection
@@ -87,7 +90,7 @@ class Link:
         self.connection.terminate()
 
     def heard(self, _: object, message: Any) -> None:
-        """Keep a message that the server sent besides its answers."""
+        """Store a warning that the server sent."""
         if (message.sqlstate or "").startswith(("01", "57")):
             self.warned = str(message.message)
 
@@ -172,7 +175,7 @@ async def see_leading(link: Link, oldest: Age) -> None:
         row = await link.connection.fetchrow(_WITHOUT_SYSTEM)
     assert row is not None
     in_recovery, system, timeline = row
-    # PostgreSQL shows the unsigned identifier as a signed number. Where it is secret, assume the same system.
+    # PostgreSQL shows the unsigned identifier as a signed number. If unreadable, assume the same system.
     link.age = Age(system % 2**64 or oldest.system, timeline)
     host = f"{link.address[0]}:{link.address[1]}"
     if in_recovery:
@@ -198,12 +201,12 @@ async def find_primary(
     Returns the first connection to a primary. Raises `Unavailable` with the last error of each host.
     `standbys` keeps the connections to standbys from one search to the next; the caller closes them.
     """
-    until_s = monotonic() + settings.connect_timeout_s
+    deadline_s = monotonic() + settings.connect_timeout_s
     probes = {
-        asyncio.create_task(_once_leading(settings, session, address, oldest, until_s, standbys)): address
+        asyncio.create_task(_once_leading(settings, session, address, oldest, deadline_s, standbys)): address
         for address in dict.fromkeys(addresses)
     }
-    said: dict[str, BaseException] = {}
+    errors: dict[str, BaseException] = {}
     best: Link | None = None
     try:
         while best is None and probes:
@@ -212,7 +215,7 @@ async def find_primary(
                 address = probes.pop(probe)
                 error = probe.exception()
                 if error is not None:
-                    said[f"{address[0]}:{address[1]}"] = error
+                    errors[f"{address[0]}:{address[1]}"] = error
                 elif best is None or best.age < probe.result().age:
                     best, other = probe.result(), best
                     if other is not None:
@@ -226,21 +229,21 @@ async def find_primary(
             if isinstance(ended, Link):
                 ended.drop()
     if best is None:
-        if refusal := next((error for error in said.values() if isinstance(error, Mismatch)), None):
+        if refusal := next((error for error in errors.values() if isinstance(error, Mismatch)), None):
             raise refusal
-        each = "; ".join(f"{host}: {_shown(error)}" for host, error in sorted(said.items()))
-        raise Unavailable(f"no primary among the hosts ({each}); {_remedy(said.values())}")
+        details = "; ".join(f"{host}: {_shown(error)}" for host, error in sorted(errors.items()))
+        raise Unavailable(f"no primary among the hosts ({details}); {_remedy(errors.values())}")
     return best
 
 
-def _remedy(said: Collection[BaseException]) -> str:
-    """What to check first. An answer such as a refused login tells more than a server that is silent."""
-    answers = [error.sqlstate or "" for error in said if isinstance(error, asyncpg.PostgresError)]
-    if any(state.startswith("28") for state in answers):
+def _remedy(errors: Collection[BaseException]) -> str:
+    """Return advice for the operator. An error such as a refused login takes priority over no response."""
+    states = [error.sqlstate or "" for error in errors if isinstance(error, asyncpg.PostgresError)]
+    if any(state.startswith("28") for state in states):
         return "check postgres.user, its password, and the server's pg_hba.conf"
-    if "3D000" in answers:
+    if "3D000" in states:
         return "run `veltrix cluster prepare`, or correct the database's name"
-    if remedy := next(filter(None, map(ca_remedy, said)), ""):
+    if remedy := next(filter(None, map(ca_remedy, errors)), ""):
         return remedy
     return "check that PostgreSQL runs and that postgres.hosts names it"
 
@@ -250,10 +253,10 @@ async def _once_leading(
     session: str,
     address: Address,
     oldest: Age,
-    until_s: float,
+    deadline_s: float,
     standbys: dict[Address, Link] | None,
 ) -> Link:
-    """A connection to this server once it is the primary; raises the last error when the time is over.
+    """Return a connection once this server is the primary. Raise the last error at the deadline.
 
     A standby is asked again over the same connection, which survives a promotion. New connections for each
     try would slow the servers down during an election.
@@ -268,7 +271,7 @@ async def _once_leading(
                     link = link or await open_link(settings, session, address)
                     await see_leading(link, oldest)
             except _PASSING as error:
-                if monotonic() + _ASK_AGAIN_S > until_s:
+                if monotonic() + _ASK_AGAIN_S > deadline_s:
                     raise
                 if link is not None and not isinstance(error, NotPrimary):
                     link.drop()
@@ -291,7 +294,6 @@ class Stopwatch:
         self._started_s = monotonic()
 
     def seconds(self) -> float:
-        """Seconds so far."""
         return monotonic() - self._started_s
 
 

@@ -102,21 +102,21 @@ class DatabaseImport:
     async def open(cls, settings: PostgresSettings, *, vault: bool) -> DatabaseImport:
         """Connect as the database's owner. Raises `Mismatch` unless this version of Veltrix prepared it."""
         link = await find_primary(settings, settings.application, settings.addresses())
-        filling = cls(link, vault)
+        importer = cls(link, vault)
         try:
-            await filling._begin(settings.database)
+            await importer._begin(settings.database)
         except Exception as error:
             link.drop()
             raise port_error(error, writing=False) or error from error
-        return filling
+        return importer
 
     async def _begin(self, database: str) -> None:
         await self._connection.execute("SET statement_timeout = 0")  # copying a table may take long
         await self._connection.execute("SET idle_in_transaction_session_timeout = 0")
-        lacking = (await missing(self._connection, vault=self._vault)).names
-        if lacking:
+        pending = (await missing(self._connection, vault=self._vault)).names
+        if pending:
             raise Mismatch(
-                f"the database {database} lacks {', '.join(lacking)}; run: veltrix cluster prepare"
+                f"the database {database} lacks {', '.join(pending)}; run: veltrix cluster prepare"
             )
 
     @property
@@ -125,12 +125,12 @@ class DatabaseImport:
         return tuple(name for name in _COLUMNS if name.startswith("vault.") == self._vault)
 
     async def logs(self) -> list[str]:
-        """The ids of the logs that the ledger is bound to."""
+        """Return the ids of the logs that the ledger is bound to."""
         rows = await self._connection.fetch("SELECT DISTINCT topic_id FROM ledger.partitions ORDER BY 1")
         return [topic_id for (topic_id,) in rows]
 
     async def occupied(self) -> list[str]:
-        """The tables that have rows."""
+        """Return the names of the tables that have rows."""
         return [
             name
             for name in self.tables
@@ -140,15 +140,15 @@ class DatabaseImport:
     async def mark(self, source: str, log_partitions: int) -> None:
         """Record where the data comes from, so that no process takes a partition meanwhile."""
         rows = [
-            (each, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING + source, log_partitions, "")
-            for each in range(log_partitions)
+            (partition, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING + source, log_partitions, "")
+            for partition in range(log_partitions)
         ]
         async with self._connection.transaction():
             await self._connection.execute("DELETE FROM ledger.partitions")
             await self._connection.copy_records_to_table("partitions", schema_name="ledger", records=rows)
 
     async def fill(self, table: str, pages: Iterable[Rows]) -> None:
-        """Replace a table's rows by these."""
+        """Replace a table's contents with the rows in `pages`."""
         schema, _, name = table.partition(".")
         columns = _COLUMNS[table][0].split()
         try:
@@ -162,35 +162,35 @@ class DatabaseImport:
             raise _told(table, error) from error
 
     async def compare(self, table: str, pages: Iterator[Rows]) -> tuple[int, str]:
-        """How many rows are equal, and a description of the first difference; empty when there is none."""
+        """Compare a table with `pages`. Return the count of equal rows, and the first difference or ""."""
         text, keys = _COLUMNS[table]
         columns = [f'"{column}"' for column in text.split()]
-        chosen = ["translate(id::text, '-', '')", *columns[1:]] if table == "vault.keys" else columns
-        query = f"SELECT {', '.join(chosen)} FROM {table} ORDER BY {', '.join(columns[:keys])}"
-        same = 0
+        selected = ["translate(id::text, '-', '')", *columns[1:]] if table == "vault.keys" else columns
+        query = f"SELECT {', '.join(selected)} FROM {table} ORDER BY {', '.join(columns[:keys])}"
+        equal_rows = 0
         async with self._connection.transaction(readonly=True):
             cursor = await self._connection.cursor(query)
             for page in pages:
-                theirs = await cursor.fetch(len(page))
-                for row, other in zip(page, theirs, strict=False):
+                copied = await cursor.fetch(len(page))
+                for row, other in zip(page, copied, strict=False):
                     if row != tuple(other):
                         return (
-                            same,
+                            equal_rows,
                             f"{table}: row {row[:keys]} is {tuple(other)[:keys]} in the copy, or differs",
                         )
-                    same += 1
-                if len(theirs) < len(page):
-                    return same, f"{table}: the row {page[len(theirs)][:keys]} is missing in the copy"
+                    equal_rows += 1
+                if len(copied) < len(page):
+                    return equal_rows, f"{table}: the row {page[len(copied)][:keys]} is missing in the copy"
             if await cursor.fetch(1):
-                return same, f"{table}: the copy has more rows"
-        return same, ""
+                return equal_rows, f"{table}: the copy has more rows"
+        return equal_rows, ""
 
     async def complete(self, heads: Sequence[Head], topic_id: str, log_partitions: int) -> None:
         """Set the counters and remove the mark. From then on the database is a working ledger."""
         statuses = [status.value for status in NoticeStatus]
         counts = ", ".join(
-            f"{each} = (SELECT count(*) FROM notification.notices WHERE status = '{each}')"
-            for each in statuses
+            f"{status} = (SELECT count(*) FROM notification.notices WHERE status = '{status}')"
+            for status in statuses
         )
         rows = [
             (
@@ -200,7 +200,7 @@ class DatabaseImport:
             for head in heads
         ]
         async with self._connection.transaction():
-            zeros = ", ".join(f"{each} = 0" for each in statuses)
+            zeros = ", ".join(f"{status} = 0" for status in statuses)
             await self._connection.execute(f"UPDATE notification.tallies SET {zeros}")
             await self._connection.execute(f"UPDATE notification.tallies SET {counts} WHERE slot = 0")
             for table in ("notices", "jobs"):
@@ -222,5 +222,5 @@ class DatabaseImport:
 
 
 def _told(table: str, error: Exception) -> Exception:
-    known = port_error(error, writing=True)
-    return type(known)(f"{table}: {known}") if isinstance(known, PortError) else error
+    translated = port_error(error, writing=True)
+    return type(translated)(f"{table}: {translated}") if isinstance(translated, PortError) else error

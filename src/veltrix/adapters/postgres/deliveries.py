@@ -1,4 +1,7 @@
-"""Delivery status for operators, and admin actions on notices. Registration may only read it."""
+"""Queries and admin actions on notices (mails and webhooks) in PostgreSQL.
+
+The registration service has read access only. The column `place` is a notice's insertion number.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +68,7 @@ SELECT organizer, address, created_ms, detail FROM notification.bounces
 WHERE organizer = $1 AND address > $2 ORDER BY address LIMIT $3
 """
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
-"""The condition of an index."""
+"""The predicate of a partial index, which a query must repeat to use that index."""
 _CHANNEL: Final = "split_part(channel, ':', 1)"
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
@@ -242,7 +245,10 @@ class PostgresDeliveries:
         return await self._postgres.write(lambda connection: connection.fetch(query, *values))
 
     async def _write_notices(self, query: str, values: Iterable[Any], notices: Sequence[Notice]) -> list[Any]:
-        """Call a function that adds notices. It takes no threads, because release 0.7.0 calls it too."""
+        """Call an SQL function that adds notices, and set their mail threads in the same transaction.
+
+        The function has no parameter for threads, because release 0.7.0 calls it too.
+        """
         first_by_id = {notice.id: notice for notice in reversed(notices)}
         threads = [(notice.id, notice.thread) for notice in first_by_id.values() if notice.thread]
         if not threads:
@@ -263,7 +269,7 @@ class PostgresDeliveries:
 
 
 def notice_row(notice: Notice) -> tuple[Any, ...]:
-    """A notice as a row of `NOTICE_COLUMNS`, without its thread."""
+    """Convert a notice to a row of `NOTICE_COLUMNS`, without its mail thread."""
     return (
         notice.id,
         notice.organizer,
@@ -283,7 +289,7 @@ def notice_row(notice: Notice) -> tuple[Any, ...]:
 
 
 def _selected_by(action: AdminAction) -> Wanted:
-    """The filter for the notices that an admin action may change."""
+    """Return the filter for the notices that an admin action may change."""
     wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
     if action.kind is not AdminActionKind.REPLAY:
         return replace(wanted, held=True)
@@ -294,7 +300,7 @@ def _selected_by(action: AdminAction) -> Wanted:
 
 
 def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
-    """The filter as an SQL condition, whose values start at $3."""
+    """Convert the filter to an SQL condition and its values, which start at $3."""
     parts: list[str] = []
     values: list[Any] = []
 
@@ -330,5 +336,5 @@ def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
 
 def _delivery(row: Any) -> Delivery:
     place, status, attempts, detail, due_ms, tried_ms, planned_ms, *fields = row
-    standing = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
-    return Delivery(place, Notice.from_row(fields), *standing)
+    state = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
+    return Delivery(place, Notice.from_row(fields), *state)

@@ -50,7 +50,10 @@ def is_lost(error: BaseException) -> bool:
 
 
 def port_error(error: BaseException, *, writing: bool) -> PortError | None:
-    """The port's error for a database error; None for any other. `writing`: the call may have committed."""
+    """Translate a database error, or return None for any other.
+
+    `writing` means the call may have committed.
+    """
     if isinstance(error, PortError):
         return error
     if isinstance(error, asyncpg.PostgresConnectionError | OSError | TimeoutError):
@@ -71,7 +74,10 @@ def _lost(error: BaseException, writing: bool) -> PortError:
 
 
 def _answered(error: asyncpg.PostgresError, state: str, writing: bool) -> PortError:
-    """The port's error for an ERROR. Includes only our own messages: others can contain personal data."""
+    """Translate an ERROR response.
+
+    Messages about rejected values are omitted: they can hold personal data.
+    """
     if state in _OURS:
         return _OURS[state](str(error))
     if state[:2] in _REJECTED_CLASSES:

@@ -1,4 +1,4 @@
-"""Inspects PostgreSQL's servers for the preflight checks. Returns plain data and judges nothing.
+"""Collects data about the PostgreSQL servers, which the preflight checks evaluate.
 
 It connects without Veltrix' session settings, so that it sees those of the servers, roles and databases.
 """
@@ -69,7 +69,7 @@ _CLOCK: Final = "SELECT extract(epoch FROM clock_timestamp())::float8"
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """The role that logged in. `owns`: it is, or can become, the owner of Veltrix' schemas."""
+    """The role that logged in. `owns` is set if it is, or can become, the owner of Veltrix' schemas."""
 
     name: str
     superuser: bool
@@ -103,7 +103,7 @@ class Server:
     clock_slack_s: float = 0.0
 
     def number(self, name: str) -> int:
-        """A numeric setting; 0 where this version of PostgreSQL does not have it."""
+        """Return a numeric setting, or 0 if this version of PostgreSQL does not have it."""
         return int(self.settings.get(name, "0"))
 
 
@@ -158,40 +158,40 @@ async def _asked(connection: Connection, server: Server) -> Server:
     row = await connection.fetchrow(_ROLE)
     assert row is not None
     powers = [word for word in ("createrole", "createdb", "replication", "bypassrls") if row[f"rol{word}"]]
-    names = "SELECT name, setting FROM pg_settings WHERE name = ANY ($1::text[])"
-    found = await connection.fetch(names, list(_LOOKED_AT))
+    query = "SELECT name, setting FROM pg_settings WHERE name = ANY ($1::text[])"
+    setting_rows = await connection.fetch(query, list(_LOOKED_AT))
     roles = list(dict.fromkeys((*ROLES, row["rolname"])))
     began_s = time.time()
-    theirs_s: float = await connection.fetchval(_CLOCK)
+    server_time_s: float = await connection.fetchval(_CLOCK)
     ended_s = time.time()
     return replace(
         server,
         version=connection.get_server_version().major,
         primary=not await connection.fetchval("SELECT pg_is_in_recovery()"),
         encrypted=bool(await connection.fetchval("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")),
-        settings={each["name"]: each["setting"] for each in found},
+        settings={setting["name"]: setting["setting"] for setting in setting_rows},
         role=Role(row["rolname"], row["rolsuper"], tuple(powers), row["owns"]),
         of_roles=_by_role(await connection.fetch(_OF_ROLES, roles)),
         standbys=tuple(
-            each["application_name"]
-            for each in await connection.fetch("SELECT application_name FROM pg_stat_replication")
+            standby["application_name"]
+            for standby in await connection.fetch("SELECT application_name FROM pg_stat_replication")
         ),
         sessions=tuple(
-            (each["application_name"], each["role"], each["super"])
-            for each in await connection.fetch(_SESSIONS)
+            (session["application_name"], session["role"], session["super"])
+            for session in await connection.fetch(_SESSIONS)
         ),
         weak_rules=await _weak_rules(connection),
-        clock_ahead_s=theirs_s - (began_s + ended_s) / 2,
+        clock_ahead_s=server_time_s - (began_s + ended_s) / 2,
         clock_slack_s=(ended_s - began_s) / 2,
     )
 
 
 def _by_role(rows: list[Any]) -> dict[str, dict[str, str]]:
-    found: dict[str, dict[str, str]] = {}
+    by_role: dict[str, dict[str, str]] = {}
     for row in rows:
         pairs = (entry.partition("=") for entry in row["setconfig"])
-        found.setdefault(row["rolname"], {}).update({name: value for name, _, value in pairs})
-    return found
+        by_role.setdefault(row["rolname"], {}).update({name: value for name, _, value in pairs})
+    return by_role
 
 
 async def _weak_rules(connection: Connection) -> tuple[str, ...] | None:
@@ -202,5 +202,5 @@ async def _weak_rules(connection: Connection) -> tuple[str, ...] | None:
 
 
 def service_roles() -> tuple[str, ...]:
-    """The roles that services log in as; the owner is not one of them."""
+    """Return the roles that services log in as, which excludes the owner."""
     return tuple(role for role in ROLES if role != OWNER)

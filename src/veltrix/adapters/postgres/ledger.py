@@ -1,4 +1,4 @@
-"""The ledger in PostgreSQL."""
+"""The ledger in PostgreSQL: the decisions on commands, and the resulting events and registrations."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class PostgresLedger(PostgresQueries):
     """Implements Ledger, Queries and LedgerRows. `migrate` creates its tables.
 
     After `OutcomeUnknown` call `take_over`. Its own commit is acknowledged only when everything before it is
-    replicated, so the head that it returns is final. `clock` is the time by which holds last;
+    replicated, so the head that it returns is final. `clock` measures the duration of holds;
     the default is the server's.
     """
 
@@ -102,10 +102,11 @@ class PostgresLedger(PostgresQueries):
         self._check_open()
         self._written.clear()
         session = self._postgres.session
-        waiting: list[int] = []
+        backend_pids: list[int] = []
 
         async def take(connection: Connection) -> Sequence[Any]:
-            waiting.append(await connection.fetchval("SELECT pg_backend_pid()"))  # a pooler invents its own
+            # A pooler reports a fake pid.
+            backend_pids.append(await connection.fetchval("SELECT pg_backend_pid()"))
             values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, session)
             row = await connection.fetchrow(_TAKE_OVER, *values)
             assert row is not None
@@ -113,8 +114,8 @@ class PostgresLedger(PostgresQueries):
 
         async def end_previous() -> None:
             await asyncio.sleep(self._postgres.settings.lock_timeout_s / 2)
-            if waiting:
-                values = (partition, term.epoch, term.revision, session, waiting[-1])
+            if backend_pids:
+                values = (partition, term.epoch, term.revision, session, backend_pids[-1])
                 await self._postgres.read(lambda connection: connection.fetchval(_END_PREVIOUS, *values))
 
         ending = asyncio.create_task(end_previous())
@@ -177,7 +178,7 @@ class PostgresLedger(PostgresQueries):
         return [Due(*row) for row in await self._rows(_DUE, *values)]
 
     async def now_ms(self) -> int:
-        """The time of the primary's clock."""
+        """Return the time of the primary's clock."""
         return int(await self._value(_CLOCK))
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:

@@ -44,7 +44,7 @@ SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival < $2 AND {ACTIVE} ORDER BY arrival DESC LIMIT $3
 """
 _LAST_ARRIVAL: Final = 2**63 - 1
-# In the order of their ids, of which the index has several for one registration.
+# Paged by registration id, which the index can contain several times.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
 FROM (SELECT DISTINCT registration FROM ledger.seats
@@ -78,7 +78,7 @@ _REGISTRATIONS: Final = "SELECT id, snapshot FROM ledger.registrations WHERE id 
 
 
 async def load_batch(connection: Connection, needs: Needs) -> Loaded:
-    """Load what is needed. Values of an event that is loaded too are also stored in its state."""
+    """Load the rows that `needs` lists, and add them to the state of their event if that is loaded too."""
     loaded = Loaded()
     repeated = list(needs.commands)
     if needs.people:
@@ -100,25 +100,25 @@ async def load_batch(connection: Connection, needs: Needs) -> Loaded:
         for event, number, owner in await connection.fetch(_SEATS, events, numbers):
             loaded.seat_owners[event, number] = owner
     owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
-    wanted = needs.registrations | owners
-    if wanted:
-        loaded.registrations.update(dict.fromkeys(wanted))
-        for key, snapshot in await connection.fetch(_REGISTRATIONS, list(wanted)):
+    registration_ids = needs.registrations | owners
+    if registration_ids:
+        loaded.registrations.update(dict.fromkeys(registration_ids))
+        for key, snapshot in await connection.fetch(_REGISTRATIONS, list(registration_ids)):
             loaded.registrations[key] = decode_registration(snapshot)
     loaded.fill_events()
     return loaded
 
 
-async def _load_events(connection: Connection, wanted: list[str], loaded: Loaded) -> None:
-    """Events with their pools, counters and waiting lists."""
-    loaded.events.update(dict.fromkeys(wanted))
-    pools: dict[str, dict[str, Pool]] = {event: {} for event in wanted}
-    for event_id, key, capacity, taken in await connection.fetch(_POOLS, wanted):
+async def _load_events(connection: Connection, event_ids: list[str], loaded: Loaded) -> None:
+    """Load events with their pools, counters and waitlists."""
+    loaded.events.update(dict.fromkeys(event_ids))
+    pools: dict[str, dict[str, Pool]] = {event: {} for event in event_ids}
+    for event_id, key, capacity, taken in await connection.fetch(_POOLS, event_ids):
         pools[event_id][key] = Pool(capacity, taken)
-    for row in await connection.fetch(_EVENTS, wanted):
+    for row in await connection.fetch(_EVENTS, event_ids):
         event = event_of(tuple(row))
-        theirs = pools[event.id]
-        ordered = {key: theirs[key] for key in pool_capacities(event.spec) if key in theirs}
+        event_pools = pools[event.id]
+        ordered = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
         state = EventState(event, ordered, row[11], decode_uses(row[12]))
         loaded.events[event.id] = state
         if event.spec.hall is not None:
@@ -146,7 +146,7 @@ async def _load_waiting(
     state: EventState,
     line_up: Callable[[list[Registration]], None],
 ) -> None:
-    """Load who waits in pages, because there may be many; other tasks run in between."""
+    """Pass a query's registrations to `line_up` page by page, letting other tasks run in between."""
     while page := await connection.fetch(query, state.event.id, after, SCAN_ROWS):
         line_up([decode_registration(snapshot) for _, snapshot in page])
         if len(page) < SCAN_ROWS:
@@ -163,13 +163,13 @@ async def _load_people(connection: Connection, needs: Needs, loaded: Loaded) -> 
     counts = {key: Person() for key in needs.people}
     people = list({person for _, person in counts})
     repeated = []
-    for known, event, person, seats in await connection.fetch(_KNOWN, people, list(needs.commands)):
+    for row_id, event, person, tickets in await connection.fetch(_KNOWN, people, list(needs.commands)):
         if event is None:
-            repeated.append(known)
+            repeated.append(row_id)
             continue
-        has = counts.get((event, person))
-        if has is not None:
-            has.registrations += 1
-            has.seats += seats
+        count = counts.get((event, person))
+        if count is not None:
+            count.registrations += 1
+            count.seats += tickets
     loaded.people.update(counts)
     return repeated

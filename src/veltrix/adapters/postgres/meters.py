@@ -6,22 +6,22 @@ from typing import Protocol
 
 
 class PostgresMeters(Protocol):
-    """Called on the event loop; must not block and must not raise."""
+    """A receiver of pool metrics. It is called on the event loop, and must not block or raise."""
 
     def connected(self, seconds: float) -> None:
-        """A connection to the primary was opened; `seconds` includes the search for it."""
+        """Record a new connection. `seconds` includes the search for the primary."""
         ...
 
     def connection_failed(self, timed_out: bool) -> None:
-        """No host accepted a connection in time."""
+        """Record that no host accepted a connection."""
         ...
 
     def called(self, writing: bool, waited_s: float, seconds: float) -> None:
-        """A call ended, successfully or not, after waiting for a connection and using it for `seconds`."""
+        """Record a call, successful or not: its wait for a connection and its time using the connection."""
         ...
 
     def call_failed(self, unknown: bool) -> None:
-        """A call failed because no server was available, or its commit has an unknown outcome."""
+        """Record a call that found no server, or whose commit has an unknown outcome."""
         ...
 
 

@@ -19,7 +19,7 @@ from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files, versions_file
 from veltrix.ports.errors import Unavailable
 
-_LOCK: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same
+_LOCK: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
 _OTHER_MIGRATION_S: Final = 600
 """How long to wait for another process that is migrating."""
 _TABLE_S: Final = 2
@@ -27,7 +27,7 @@ _TABLE_S: Final = 2
 _TRIES: Final = 30
 _PAUSE_S: Final = 1.0
 
-# In version 0.1.0 only the owner could read `migrations`: a database where we may not is of that version.
+# In version 0.1.0 only the owner could read `migrations`, so a lack of access identifies that version.
 _MAY_READ: Final = "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'migrations'"
 _STEP: Final = "SELECT version_num FROM migrations.versions"
 _HAS_VERSIONS: Final = "SELECT to_regclass('migrations.versions') IS NOT NULL"
@@ -48,7 +48,7 @@ INSERT INTO migrations.functions VALUES ($1, $2) ON CONFLICT (file) DO UPDATE SE
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """What a database lacks. `step` is its current one; empty for a new database."""
+    """The SQL files that a database lacks. `step` is its current migration, or empty for a new database."""
 
     step: str
     schema: tuple[SqlFile, ...]
@@ -59,13 +59,13 @@ class Missing:
 
     @property
     def names(self) -> list[str]:
-        """The names for messages."""
+        """The descriptions of the pending changes, for messages."""
         if not self.step:
             return [f"schema {self.newest}"]
         return [
-            *(each.name for each in self.migrations),
-            *(f"functions {each.name}" for each in self.functions),
-            *(f"privileges of {each.name}" for each in self.privileges),
+            *(file.name for file in self.migrations),
+            *(f"functions {file.name}" for file in self.functions),
+            *(f"privileges of {file.name}" for file in self.privileges),
         ]
 
 
@@ -95,9 +95,10 @@ async def migrate(settings: PostgresSettings, *, vault: bool) -> list[str]:
 
 
 async def missing(connection: Connection, *, vault: bool) -> Missing:
-    """What the database lacks compared with this version.
+    """Return what the database lacks compared with this release.
 
-    A newer schema lacks nothing if it only has additions, and keeps its functions. Others raise `Mismatch`.
+    A newer schema that only has additions lacks nothing and keeps its functions. Any other newer schema
+    raises `Mismatch`.
     """
     files = sql_files(vault=vault)
     may_read = await connection.fetchval(_MAY_READ)  # None: the schema does not exist
@@ -116,7 +117,7 @@ async def missing(connection: Connection, *, vault: bool) -> Missing:
     if may_read and await connection.fetchval(_HAS_FUNCTIONS):
         rows = await connection.fetch("SELECT file, sha256 FROM migrations.functions")
         applied = {row["file"]: row["sha256"] for row in rows}
-    changed = tuple(each for each in files.functions if applied.get(each.name) != each.sha256)
+    changed = tuple(file for file in files.functions if applied.get(file.name) != file.sha256)
     return Missing(step, (), files.migrations_after(step), changed, files.newest)
 
 
@@ -134,14 +135,14 @@ async def _when_tables_are_free(connection: Connection, database: str, *, vault:
 
 
 async def _apply(connection: Connection, *, vault: bool) -> list[str]:
-    lacking = await missing(connection, vault=vault)
+    pending = await missing(connection, vault=vault)
     await connection.execute(versions_file().text)
-    if not lacking.names:
+    if not pending.names:
         return []
-    for file in (*lacking.schema, *lacking.migrations, *lacking.functions, *lacking.privileges):
+    for file in (*pending.schema, *pending.migrations, *pending.functions, *pending.privileges):
         await connection.execute(file.text)
-    await connection.execute(_SET_STEP if lacking.step else _ADD_STEP, lacking.newest)
-    await connection.execute(_SET_OLDEST_STEP, lacking.newest, sql_files(vault=vault).oldest_compatible)
-    for file in lacking.functions:
+    await connection.execute(_SET_STEP if pending.step else _ADD_STEP, pending.newest)
+    await connection.execute(_SET_OLDEST_STEP, pending.newest, sql_files(vault=vault).oldest_compatible)
+    for file in pending.functions:
         await connection.execute(_SET_FUNCTION, file.name, file.sha256)
-    return lacking.names
+    return pending.names

@@ -1,4 +1,4 @@
-"""Notification's store in PostgreSQL. Several planners and dispatchers may use it at the same time."""
+"""The store of notices (mails and webhooks) in PostgreSQL, shared by concurrent planners and dispatchers."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class PostgresNotices(PostgresDeliveries):
     """Inbox, notices and jobs. `migrate` creates their tables.
 
     A claim skips notices that another dispatcher is claiming, so dispatchers do not wait for each other.
-    `ahead_s` says how wrong the primary's clock is, if that is known.
+    `ahead_s` returns how many seconds the primary's clock is known to be ahead.
     """
 
     def __init__(self, postgres: Postgres, ahead_s: Callable[[], int] = lambda: 0) -> None:
@@ -72,7 +72,7 @@ class PostgresNotices(PostgresDeliveries):
         self._ahead_s = ahead_s
 
     async def now_ms(self) -> int:
-        """The clock of the primary, corrected if it is known to be wrong."""
+        """Return the primary's time, corrected by its known offset."""
         return int((await self._read(_NOW))[0][0]) - self._ahead_s() * 1000
 
     async def position(self, partition: int) -> int:
@@ -94,7 +94,9 @@ class PostgresNotices(PostgresDeliveries):
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         values = (
             *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),
-            *columns([(name, *_limit_row(each)) for name, each in allowed.named.items()], _SHARES),
+            *columns(
+                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.named.items()], _SHARES
+            ),
             *_limit_row(allowed.others),
         )
         return [
@@ -109,17 +111,24 @@ class PostgresNotices(PostgresDeliveries):
     async def finish(self, results: Sequence[Result]) -> int:
         rows = [
             (
-                *(each.notice, each.fence, each.status.value, each.next_ms, each.detail, each.at_ms),
-                *(str(each.outcome), each.started_ms, each.code, each.excerpt, each.bounced),
+                *(
+                    result.notice,
+                    result.fence,
+                    result.status.value,
+                    result.next_ms,
+                    result.detail,
+                    result.at_ms,
+                ),
+                *(str(result.outcome), result.started_ms, result.code, result.excerpt, result.bounced),
             )
-            for each in results
+            for result in results
         ]
         values = (*columns(rows, 11), limits.ATTEMPTS_KEPT_MAX)
         (recorded,) = (await self._write(_FINISH, values))[0]
         return int(recorded)
 
     async def jobs(self, limit: int) -> list[FanOut]:
-        """Open jobs, oldest first."""
+        """Return the unfinished jobs, oldest first."""
         return [FanOut(*row) for row in await self._read(_JOBS, limit)]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:

@@ -1,4 +1,4 @@
-"""Gives restored databases to their owner.
+"""Transfers the objects of a restored database to Veltrix' owner role.
 
 `createdb` and `pg_restore` leave the database to the superuser. If the roles were missing, the same holds for
 everything in it, and all privileges are lost; `migrator` grants them again.

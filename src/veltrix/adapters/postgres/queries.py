@@ -1,4 +1,4 @@
-"""Queries on the ledger."""
+"""Queries on the ledger in PostgreSQL. The table `seats` holds tickets, and `spots` holds reserved seats."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ JOIN ledger.registrations r ON r.id = d.subject
 WHERE r.event = $1 AND r.person = $2 AND r.arrival > $3 AND r.{_KEPT}
     AND ($4::text[] IS NULL OR r.status = ANY ($4)) ORDER BY r.arrival LIMIT $5
 """
-# These have no limit, because the seats decide which of them match.
+# These queries have no limit, because their rows are then filtered by their tickets.
 _PAGE_WAITING: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE id IN (SELECT registration FROM ledger.seats WHERE event = $1 AND status = '{ADDON_WAITING}')
@@ -172,10 +172,10 @@ class PostgresQueries:
         self._closed = False
 
     async def event(self, event: str) -> EventView | None:
-        """One event with its numbers. They are cached until the next batch."""
-        known = self._views.get(event)
-        if known is not None and await self._value(_NEXT_OFFSET, known.partition) == known.next_offset:
-            return known
+        """Return an event with its counts. The result is cached until the partition's next batch."""
+        cached = self._views.get(event)
+        if cached is not None and await self._value(_NEXT_OFFSET, cached.partition) == cached.next_offset:
+            return cached
         return self._one(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_THERE}", event))
 
     async def open_event_ids(self, limit: int) -> list[str]:
@@ -236,8 +236,11 @@ class PostgresQueries:
         return ahead
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
-        asked = [(each.id, each.event, each.person, each.arrival) for each in registrations]
-        columns = [list(column) for column in zip(*asked, strict=True)] if asked else [[], [], [], []]
+        keys = [
+            (registration.id, registration.event, registration.person, registration.arrival)
+            for registration in registrations
+        ]
+        columns = [list(column) for column in zip(*keys, strict=True)] if keys else [[], [], [], []]
         return dict(await self._rows(_EARLIER, *columns))
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
@@ -258,7 +261,7 @@ class PostgresQueries:
         return head_of(rows[0]) if rows else None
 
     async def heads(self) -> list[Head]:
-        """The state of every partition that has had an owner."""
+        """Return the state of every partition that has had an owner."""
         return [head_of(row) for row in await self._rows(f"SELECT {HEAD_COLUMNS} FROM ledger.partitions")]
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
@@ -275,7 +278,7 @@ class PostgresQueries:
         return committed_ms, published_ms
 
     async def barrier(self) -> None:
-        """Commit something. A former primary cannot, because its standbys no longer follow it."""
+        """Confirm that the server is the primary by a commit, which a former primary cannot replicate."""
         self._check_open()
         try:
             await self._postgres.write(lambda connection: connection.fetchval(_BARRIER))
@@ -283,7 +286,7 @@ class PostgresQueries:
             raise Unavailable(f"the server cannot confirm that it is still the primary: {error}") from error
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
-        """Every row in canonical form, from one snapshot, through a cursor on the server."""
+        """Yield every row in canonical form, from one snapshot, through a server-side cursor."""
         self._check_open()
         async with self._postgres.snapshot() as link:
             for table, query in _ROWS:
@@ -314,13 +317,19 @@ class PostgresQueries:
         query, values = (_PAGE_WAITING if wanted.waiting_addons else _ALL), [wanted.event, after, statuses]
         if wanted.guest is not None:
             query, values = _OF_GUEST, [*values, wanted.guest]
-        found: list[Registration] = []
+        matches: list[Registration] = []
         self._check_open()
         async with self._postgres.snapshot() as link:
             cursor = await self._postgres.within(link, link.connection.cursor(query, *values))
-            while len(found) < limit and (page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS))):
-                found += [each for (data,) in page if wanted.matches(each := decode_registration(data))]
-        return found[:limit]
+            while len(matches) < limit and (
+                page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS))
+            ):
+                matches += [
+                    registration
+                    for (data,) in page
+                    if wanted.matches(registration := decode_registration(data))
+                ]
+        return matches[:limit]
 
     def _one(self, rows: Sequence[Any]) -> EventView | None:
         return self._view(rows[0]) if rows else None
@@ -336,17 +345,17 @@ class PostgresQueries:
 
     def _decode_event(self, row: Sequence[Any]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        known = self._events.get(row[0])
-        if known is not None and (known.version, known.changed_ms) == (row[5], row[8]):
-            return known
+        cached = self._events.get(row[0])
+        if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
+            return cached
         event = event_of(row)
         _keep(self._events, event.id, event)
         return event
 
 
-def _keep(kept: dict[str, _Kept], key: str, value: _Kept) -> None:
+def _keep(cache: dict[str, _Kept], key: str, value: _Kept) -> None:
     """Cache a value, and drop the oldest ones when there are too many."""
-    kept.pop(key, None)
-    if len(kept) >= limits.EVENTS_CACHED:
-        del kept[next(iter(kept))]
-    kept[key] = value
+    cache.pop(key, None)
+    if len(cache) >= limits.EVENTS_CACHED:
+        del cache[next(iter(cache))]
+    cache[key] = value

@@ -55,25 +55,25 @@ async def create_roles(
     if unknown:
         raise Rejected(f"passwords for unknown roles: {', '.join(sorted(unknown))}")
     vault = vault_settings or replace(settings, database="veltrix_vault")
-    done = await _prepare(settings, ROLES, passwords, _IN_PLATFORM)
-    return done + await _prepare(vault, _IN_VAULT, passwords, _IN_VAULT)
+    changes = await _prepare(settings, ROLES, passwords, _IN_PLATFORM)
+    return changes + await _prepare(vault, _IN_VAULT, passwords, _IN_VAULT)
 
 
 async def _prepare(
     settings: PostgresSettings,
     roles: tuple[str, ...],
     passwords: Mapping[str, str],
-    entering: tuple[str, ...],
+    allowed_roles: tuple[str, ...],
 ) -> list[str]:
-    """Create roles, and a database that only these roles may connect to."""
+    """Create `roles`, and a database that only `allowed_roles` may connect to."""
     maintenance = replace(settings, database="postgres")
     link = await find_primary(maintenance, settings.application, settings.addresses())
-    connection, done = link.connection, []
+    connection, changes = link.connection, []
     try:
         await connection.execute("SET lock_timeout = 0")
         await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
         for role in roles:
-            done += await _role(connection, role, passwords.get(role))
+            changes += await _role(connection, role, passwords.get(role))
         if not await connection.fetchval("SELECT pg_has_role($1::name, 'USAGE')", OWNER):  # no superuser
             await _run(connection, "GRANT %I TO %I", OWNER, settings.user)
         name = settings.database
@@ -82,14 +82,14 @@ async def _prepare(
             await _run(
                 connection, "CREATE DATABASE %I OWNER %I TEMPLATE template0 ENCODING 'UTF8'", name, OWNER
             )
-            done.append(f"database {name}")
+            changes.append(f"database {name}")
         elif not await connection.fetchval(_MAY_CREATE, OWNER, name):
             await _run(connection, "ALTER DATABASE %I OWNER TO %I", name, OWNER)
-            done.append(f"owner of the database {name}")
+            changes.append(f"owner of the database {name}")
         if await give_to(OWNER, settings):
-            done.append(f"owner of everything in {name}")
+            changes.append(f"owner of everything in {name}")
         await _run(connection, "REVOKE ALL ON DATABASE %I FROM PUBLIC", name)
-        for role in entering:
+        for role in allowed_roles:
             await _run(connection, "GRANT CONNECT ON DATABASE %I TO %I", name, role)
     except asyncpg.InsufficientPrivilegeError as error:
         raise Mismatch(
@@ -100,33 +100,36 @@ async def _prepare(
         raise port_error(error, writing=False) or error from error
     finally:
         link.drop()
-    return done
+    return changes
 
 
 async def _role(connection: Connection, role: str, password: str | None) -> list[str]:
-    done = []
+    changes = []
     if not await connection.fetchval("SELECT count(*) FROM pg_roles WHERE rolname = $1", role):
         try:
             await _run(connection, "CREATE ROLE %I LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOINHERIT", role)
-            done.append(f"role {role}")
+            changes.append(f"role {role}")
         except asyncpg.DuplicateObjectError:
             pass
     if password is not None:
         await _run(connection, "ALTER ROLE %I PASSWORD %L", role, scram_verifier(password))
-        done.append(f"password of {role}")
-    return done
+        changes.append(f"password of {role}")
+    return changes
 
 
 async def _run(connection: Connection, statement: str, *names: str) -> None:
     """Run a statement that allows no parameters; the server quotes its names and literals."""
-    marks = ", ".join(f"${number}::text" for number in range(2, len(names) + 2))
+    placeholders = ", ".join(f"${number}::text" for number in range(2, len(names) + 2))
     await connection.execute(
-        await connection.fetchval(f"SELECT format($1::text, {marks})", statement, *names)
+        await connection.fetchval(f"SELECT format($1::text, {placeholders})", statement, *names)
     )
 
 
 def scram_verifier(password: str) -> str:
-    """A password as PostgreSQL stores it (RFC 5803). Computed here so that server logs lack the password."""
+    """Return a password's SCRAM verifier (RFC 5803).
+
+    Computing it here keeps the password out of server logs.
+    """
     salt = os.urandom(16)
     salted = hashlib.pbkdf2_hmac("sha256", normalized(password).encode(), salt, _ITERATIONS)
     stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()

@@ -53,7 +53,7 @@ def columns(rows: Sequence[tuple[Any, ...]], count: int) -> list[Sequence[Any]]:
 
 
 def event_row(event: Event) -> tuple[Any, ...]:
-    """An event as a parameter of `commit_batch`."""
+    """Convert an event to a parameter row of `commit_batch`."""
     spec = event.spec
     return (
         event.id,
@@ -74,7 +74,7 @@ def event_row(event: Event) -> tuple[Any, ...]:
 
 
 def event_of(row: Sequence[Any]) -> Event:
-    """The event in a row of `EVENT_COLUMNS`."""
+    """Decode an event from a row of `EVENT_COLUMNS`."""
     spec, draw, changes, moves = decode_stored_spec(row[10])
     return Event(
         id=row[0],
@@ -93,7 +93,10 @@ def event_of(row: Sequence[Any]) -> Event:
 
 
 def registration_row(registration: Registration, exclusive: bool, snapshot: bytes) -> tuple[Any, ...]:
-    """A registration as a parameter of `commit_batch`. The full time of a hold counts from the commit."""
+    """Convert a registration to a parameter row of `commit_batch`.
+
+    A hold's duration counts from the commit.
+    """
     deadline_ms = registration.hold_deadline_ms
     status: str = registration.status._value_  # `value` is a descriptor and many times slower
     ttl_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
@@ -116,7 +119,7 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
 
 
 def seat_rows(registration: Registration) -> list[tuple[Any, ...]]:
-    """A registration's seats. Most of them have its status."""
+    """Convert a registration's tickets to rows of the table `seats`."""
     status = SEAT_STATUSES[registration.status]
     return [
         (
@@ -135,7 +138,7 @@ def seat_rows(registration: Registration) -> list[tuple[Any, ...]]:
 
 
 def decision_row(decision: Decision) -> tuple[Any, ...]:
-    """A decision as a parameter of `commit_batch`. Its offset follows from its position."""
+    """Convert a decision to a parameter row of `commit_batch`. Its offset follows from its position."""
     return (
         decision.outcome._value_,
         decision.log_time_ms,
@@ -158,7 +161,7 @@ def decision_row(decision: Decision) -> tuple[Any, ...]:
 
 
 def decision_of(row: Sequence[Any]) -> Decision:
-    """The decision in a row of `DECISION_COLUMNS`."""
+    """Decode a decision from a row of `DECISION_COLUMNS`."""
     partition, offset, outcome, log_time_ms, rules_version, command, kind, refusal, *rest = row
     return Decision(
         partition,
@@ -174,6 +177,6 @@ def decision_of(row: Sequence[Any]) -> Decision:
 
 
 def head_of(row: Sequence[Any]) -> Head:
-    """The head in a row of `HEAD_COLUMNS`."""
+    """Decode a partition's head from a row of `HEAD_COLUMNS`."""
     partition, epoch, revision, *rest = row
     return Head(partition, Term(epoch, revision), *rest)

@@ -1,4 +1,4 @@
-"""Reads samples of the ledger for checks of its invariants. Each is one statement, which is a snapshot."""
+"""Reads samples of the ledger for invariant checks. Each sample is one statement, and so is consistent."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ class PostgresSamples:
         if row is None:
             return None
         pools = {pool: PoolNumbers(*numbers) for pool, numbers in json.loads(row[1] or "{}").items()}
-        categories = {each.key: each.pools for each in decode_spec(row[0]).categories}
-        return Balance(event, pools, json.loads(row[2] or "{}"), categories)
+        pools_by_type = {ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).categories}
+        return Balance(event, pools, json.loads(row[2] or "{}"), pools_by_type)
 
     async def decisions(self, partition: int, most: int) -> Run | None:
         return await self._run(_DECISIONS, partition, most)

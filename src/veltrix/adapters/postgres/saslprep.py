@@ -24,7 +24,7 @@ _PROHIBITED: Final = (
 
 
 def normalized(password: str) -> str:
-    """The password as SCRAM uses it. PostgreSQL uses one that SASLprep does not allow as it is; so do we."""
+    """Return the normalized password. As in PostgreSQL, one that SASLprep prohibits is used unchanged."""
     if password.isascii():
         return password
     mapped = "".join(
@@ -39,7 +39,7 @@ def normalized(password: str) -> str:
 
 
 def _has_one_direction(text: str) -> bool:
-    """Text with right-to-left letters begins and ends with one, and has no left-to-right letters."""
+    """Check that right-to-left text starts and ends with such a letter and has no left-to-right ones."""
     if not any(map(stringprep.in_table_d1, text)):
         return True
     framed = stringprep.in_table_d1(text[0]) and stringprep.in_table_d1(text[-1])

@@ -32,7 +32,9 @@ WHERE n.nspname = 'ledger' AND i.indisunique AND i.indisvalid
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """What is missing. `steps`: migrations; `constraints`: missing or not validated ones."""
+    """A database's current migration `step`, its pending `steps`, and its missing or invalid
+    `constraints`.
+    """
 
     step: str
     steps: tuple[str, ...]
@@ -44,15 +46,15 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
     link = await find_primary(settings, settings.application, settings.addresses())
     connection = link.connection
     try:
-        found = await missing(connection, vault=vault)
+        changes = await missing(connection, vault=vault)
         lacking: set[str] = set()
         if not vault:
-            have = {row[0] for query in (_CONSTRAINTS, _INDEXES) for row in await connection.fetch(query)}
-            lacking = {*CONSTRAINTS, *INDEXES} - have
-            pending = "".join(migration.text for migration in found.migrations)
+            present = {row[0] for query in (_CONSTRAINTS, _INDEXES) for row in await connection.fetch(query)}
+            lacking = {*CONSTRAINTS, *INDEXES} - present
+            pending = "".join(migration.text for migration in changes.migrations)
             lacking = {name for name in lacking if f"CONSTRAINT {name} " not in pending}
     except Exception as error:
         raise port_error(error, writing=False) or error from error
     finally:
         link.drop()
-    return Schema(found.step, tuple(found.names), tuple(sorted(lacking)))
+    return Schema(changes.step, tuple(changes.names), tuple(sorted(lacking)))

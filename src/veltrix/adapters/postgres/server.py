@@ -83,7 +83,7 @@ class Postgres:
 
     @property
     def connections(self) -> tuple[int, int]:
-        """(open, in use)."""
+        """The numbers of open connections and of those in use."""
         return len(self._links), len(self._links) - len(self._idle)
 
     @property
@@ -98,17 +98,17 @@ class Postgres:
 
     async def read(self, work: Work[T]) -> T:
         """Run a call that only reads. It continues in the background if the caller is cancelled."""
-        told, _ = self._begin(work, writing=False)
-        return await told
+        future, _ = self._begin(work, writing=False)
+        return await future
 
     async def write(self, work: Work[T]) -> T:
         """Run a call that commits one statement or transaction. A cancellation takes effect after its end.
 
         Raises `OutcomeUnknown` when it may or may not have happened, or happened only on the primary.
         """
-        told, task = self._begin(work, writing=True)
+        future, task = self._begin(work, writing=True)
         try:
-            return await told
+            return await future
         except asyncio.CancelledError:
             while not task.done():
                 with suppress(asyncio.CancelledError):
@@ -117,7 +117,7 @@ class Postgres:
 
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[Link]:
-        """A connection with a read-only snapshot, for a long scan. Each answer has a time limit."""
+        """Yield a connection in a read-only snapshot, for a long scan. Use `with_timeout` for its queries."""
         link = await self._start(self._acquire())
         try:
             try:
@@ -134,7 +134,7 @@ class Postgres:
             self._release(link)
 
     async def within(self, link: Link, work: Awaitable[T]) -> T:
-        """Wait for one answer in a snapshot, with a time limit."""
+        """Await a query on a snapshot's connection, and close the connection if that takes too long."""
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             return await work
@@ -152,25 +152,27 @@ class Postgres:
         self._drop_standbys()
 
     def _begin(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
-        """Run it in a task and return a future for its result. Cancelling that does not cancel the task.
+        """Run `work` in a task.
+
+        Return a future for its result, which can be cancelled alone, and the task.
 
         `asyncio.shield` does the same and takes twice as long.
         """
-        told: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        return told, self._start(self._tell(told, work, writing=writing))
+        future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        return future, self._start(self._tell(future, work, writing=writing))
 
-    async def _tell(self, told: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
+    async def _tell(self, future: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
         try:
             result = await self._run(work, writing=writing)
         except Exception as error:
-            if not told.done():
-                told.set_exception(error)
+            if not future.done():
+                future.set_exception(error)
         except BaseException:
-            told.cancel()
+            future.cancel()
             raise
         else:
-            if not told.done():
-                told.set_result(result)
+            if not future.done():
+                future.set_result(result)
 
     def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.get_running_loop().create_task(work)
@@ -179,39 +181,39 @@ class Postgres:
         return task
 
     async def _run(self, work: Work[T], *, writing: bool) -> T:
-        watch = Stopwatch()
+        stopwatch = Stopwatch()
         try:
             link = await self._acquire()
         except Unavailable:
             self._meters.call_failed(False)
             raise
-        link.warned, waited_s = "", watch.seconds()
+        link.warned, waited_s = "", stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             result = await work(link.connection)
         except Exception as error:
-            failed = self._failed(link, error, writing=writing)
-            if isinstance(failed, Unavailable | OutcomeUnknown):
-                self._meters.call_failed(isinstance(failed, OutcomeUnknown))
-            raise failed from error
+            translated = self._failed(link, error, writing=writing)
+            if isinstance(translated, Unavailable | OutcomeUnknown):
+                self._meters.call_failed(isinstance(translated, OutcomeUnknown))
+            raise translated from error
         finally:
             timer.cancel()
             self._release(link)
-            self._meters.called(writing, waited_s, watch.seconds() - waited_s)
+            self._meters.called(writing, waited_s, stopwatch.seconds() - waited_s)
         if writing and link.warned:
             self._meters.call_failed(True)
             raise OutcomeUnknown(f"committed only on the primary: {link.warned}")
         return result
 
     def _failed(self, link: Link, error: Exception, *, writing: bool) -> Exception:
-        """The port's error. Also tells the pool about a lost connection."""
+        """Translate an error to a `PortError`, and invalidate the pool if the connection was lost."""
         if is_lost(error) or link.connection.is_closed():
             link.drop()
             self._distrust(link)
         return port_error(error, writing=writing) or error
 
     async def _acquire(self) -> Link:
-        """An idle connection or a new one; raises `Unavailable`."""
+        """Return an idle connection or a new one. Raises `Unavailable`."""
         if self._places.locked():
             if self._failures:  # the primary is missing, so a queue would only delay the error
                 raise Unavailable(self._failure)
@@ -271,11 +273,11 @@ class Postgres:
             self._idle.clear()
 
     async def _connected(self) -> Link:
-        """A new connection to the primary, or one that became idle meanwhile. Callers share a search.
+        """Connect to the primary, unless a connection became idle meanwhile. Callers share a search.
 
         Connections are opened one at a time, because a burst of logins would stall a new primary.
         """
-        watch, attempts = Stopwatch(), self._attempts
+        stopwatch, attempts = Stopwatch(), self._attempts
         async with self._connecting:
             if idle := self._take_idle():
                 return idle
@@ -283,13 +285,13 @@ class Postgres:
             if link is None and self._attempts != attempts:
                 raise Unavailable(self._failure)
             link = link or await self._find()
-        self._meters.connected(watch.seconds())
+        self._meters.connected(stopwatch.seconds())
         link.generation = self._generation
         self._links.append(link)
         return link
 
     async def _to_known(self) -> Link | None:
-        """A connection to the known primary; None if there is none, or if it is no longer the primary."""
+        """Connect to the last known primary. Return None if there is none or it is no longer the primary."""
         primary = self._primary
         if primary is None:
             return None

@@ -43,11 +43,11 @@ class PostgresSettings:
         return self.statement_timeout_s + ANSWER_SLACK_S
 
     def addresses(self) -> list[tuple[str, int]]:
-        """Host and port of each server; raises `Rejected` for invalid ones."""
+        """Return the host and port of each server. Raises `Rejected` for an invalid address."""
         return [_address(host) for host in self.hosts]
 
     def session_settings(self) -> dict[str, str]:
-        """The server settings of each connection."""
+        """Return the server settings that are applied to each connection."""
         statement_ms = round(self.statement_timeout_s * 1000)
         return {
             "statement_timeout": str(statement_ms),
@@ -68,7 +68,7 @@ class PostgresSettings:
         }
 
     def ssl_context(self) -> ssl.SSLContext | Literal["disable"]:
-        """The `ssl` argument for asyncpg. `require` encrypts but does not verify the server."""
+        """Return the `ssl` argument for asyncpg. `require` encrypts but does not verify the server."""
         if self.tls == "disable":
             return "disable"
         files = (self.ca_file, self.certificate_file, self.key_file)
@@ -84,8 +84,10 @@ def _context(
     key_file: Path | None,
     written_ns: tuple[int, ...],
 ) -> ssl.SSLContext:
-    """Cached until a file changes: loading the system's hundreds of certificates for each connection would
-    block the event loop."""
+    """Create the TLS context, which is cached until one of the files changes.
+
+    Loading the system's hundreds of certificates for each connection would block the event loop.
+    """
     del written_ns
     context = ssl.create_default_context(cafile=None if ca_file is None else str(ca_file))
     if tls == "require":

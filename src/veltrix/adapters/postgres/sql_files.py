@@ -57,12 +57,12 @@ class SqlFiles:
 
     @property
     def privileges(self) -> tuple[SqlFile, ...]:
-        """What the files in `schema/` grant. Those in `functions/` can be applied again as a whole."""
-        return tuple(SqlFile(each.name, "\n".join(_GRANT.findall(each.text))) for each in self.schema)
+        """The GRANT and REVOKE statements of `schema/`. Files in `functions/` can be reapplied as a whole."""
+        return tuple(SqlFile(file.name, "\n".join(_GRANT.findall(file.text))) for file in self.schema)
 
     def migrations_after(self, step: str) -> tuple[SqlFile, ...]:
-        """The migrations after this step. Raises `Mismatch` for an unknown step."""
-        steps = [self.released, *(each.step for each in self.migrations)]
+        """Return the migrations after this step. Raises `Mismatch` for an unknown step."""
+        steps = [self.released, *(file.step for file in self.migrations)]
         if step in steps:
             return self.migrations[steps.index(step) :]
         if step < self.released:
@@ -78,7 +78,7 @@ class SqlFiles:
 
 @cache
 def sql_files(*, vault: bool) -> SqlFiles:
-    """The files of the vault, or those of the platform's database."""
+    """Return the SQL files of the vault's or the platform's database."""
     database = "vault" if vault else "platform"
     directory = _root() / database
     return SqlFiles(
@@ -90,7 +90,7 @@ def sql_files(*, vault: bool) -> SqlFiles:
 
 @cache
 def versions_file() -> SqlFile:
-    """The tables that record what was applied; both databases have them."""
+    """Return the SQL file that creates the migration bookkeeping tables, which both databases have."""
     return SqlFile("versions", (_root() / "versions.sql").read_text("utf-8"))
 
 
@@ -101,8 +101,8 @@ def _root() -> Traversable:
 def _read(directory: Traversable) -> tuple[SqlFile, ...]:
     if not directory.is_dir():  # the vault has no migrations
         return ()
-    found = sorted((each for each in directory.iterdir() if each.name.endswith(".sql")), key=_name)
-    return tuple(SqlFile(each.name.removesuffix(".sql"), each.read_text("utf-8")) for each in found)
+    sorted_files = sorted((file for file in directory.iterdir() if file.name.endswith(".sql")), key=_name)
+    return tuple(SqlFile(file.name.removesuffix(".sql"), file.read_text("utf-8")) for file in sorted_files)
 
 
 def _name(file: Traversable) -> str:

@@ -1,4 +1,4 @@
-"""Runs the statements of `adapters/sql`."""
+"""The PostgreSQL implementation of `Tables`, on which the stores in `adapters/sql` run their statements."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ class PostgresTables:
         self._closed = False
 
     async def read(self, query: str, *values: Any) -> list[Any]:
-        """The rows that a query finds."""
+        """Run a query and return its rows."""
         self._check_open()
         return await self._postgres.read(lambda connection: connection.fetch(query, *values))
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
-        """Run one statement, and return what it returns."""
+        """Run one statement, and return the rows of its RETURNING clause."""
         self._check_open()
         return await self._postgres.write(lambda connection: connection.fetch(statement, *values))
 
     async def transaction(self, work: Callable[[Run], Awaitable[T]]) -> T:
-        """Run all statements of `work`, or none."""
+        """Run `work` in one transaction."""
 
         async def run_all(connection: Connection) -> T:
             async with connection.transaction():

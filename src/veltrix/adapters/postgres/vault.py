@@ -60,43 +60,43 @@ class PostgresVault:
         self._check_open()
         if not count:
             return []
-        prefix, first, random = self._prefix, self._reserved, os.urandom(count * KEY_BYTES)
+        prefix, first, key_bytes = self._prefix, self._reserved, os.urandom(count * KEY_BYTES)
         self._reserved += count
         await self._postgres.write(
-            lambda connection: connection.execute(_RESERVE, prefix, random, count, first)
+            lambda connection: connection.execute(_RESERVE, prefix, key_bytes, count, first)
         )
         return [
-            (f"{KEY}{prefix}{first + number:016x}", random[number * KEY_BYTES : (number + 1) * KEY_BYTES])
+            (f"{KEY}{prefix}{first + number:016x}", key_bytes[number * KEY_BYTES : (number + 1) * KEY_BYTES])
             for number in range(count)
         ]
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
         self._check_open()
-        wanted = _uuids(key_ids)
-        if not wanted:
+        ids = _uuids(key_ids)
+        if not ids:
             return {}
-        rows = await self._postgres.read(lambda connection: connection.fetch(_KEYS, wanted))
+        rows = await self._postgres.read(lambda connection: connection.fetch(_KEYS, ids))
         return {KEY + key_id.hex: key for key_id, key in rows}
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
-        """The ids of the keys that still exist. Processing may see ids, but no keys."""
+        """Return the ids of the keys that still exist. The processing role may read ids, but not keys."""
         self._check_open()
-        wanted = _uuids(key_ids)
-        if not wanted:
+        ids = _uuids(key_ids)
+        if not ids:
             return set()
-        rows = await self._postgres.read(lambda connection: connection.fetch(_EXISTING, wanted))
+        rows = await self._postgres.read(lambda connection: connection.fetch(_EXISTING, ids))
         return {KEY + key_id.hex for (key_id,) in rows}
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
         """Delete keys. The module's docstring says where their bytes remain, and for how long."""
         self._check_open()
-        gone = _uuids(key_ids)
-        if not gone:
+        ids = _uuids(key_ids)
+        if not ids:
             return
-        if all(key_id.hex.startswith(self._prefix) for key_id in gone):  # all that registration may delete
-            await self._postgres.write(lambda connection: connection.execute(_RELEASE, self._secret, gone))
+        if all(key_id.hex.startswith(self._prefix) for key_id in ids):  # registration may delete only these
+            await self._postgres.write(lambda connection: connection.execute(_RELEASE, self._secret, ids))
         else:
-            await self._postgres.write(lambda connection: connection.execute(_DESTROY, gone))
+            await self._postgres.write(lambda connection: connection.execute(_DESTROY, ids))
 
     async def recover(self, keys: Mapping[str, bytes]) -> int:
         """Put destroyed keys back, and return their number. Existing keys are never replaced."""
@@ -131,5 +131,5 @@ async def scrub(settings: PostgresSettings) -> None:
 
 
 def _uuids(key_ids: Sequence[str]) -> list[UUID]:
-    """The UUIDs of well-formed ids, sorted so that two calls cannot deadlock. Others are skipped."""
+    """Return the UUIDs of the well-formed ids, sorted so that concurrent calls cannot deadlock."""
     return sorted({UUID(key_id[len(KEY) :]) for key_id in key_ids if is_id(KEY, key_id)})

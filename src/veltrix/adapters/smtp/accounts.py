@@ -76,10 +76,8 @@ class AccountServers:
         try:
             async with asyncio.timeout(limits.IMAP_SESSION_S):
                 token = await tokens.current() if tokens else ""
-                connected = await self._connect(
-                    server.host, server.port, server.security is not MailSecurity.NONE
-                )
-                return await read_inbox(connected, self._tls(), account, token, after)
+                sock = await self._connect(server.host, server.port, server.security is not MailSecurity.NONE)
+                return await read_inbox(sock, self._tls(), account, token, after)
         except OSError as error:
             return fault_of(error)
 

@@ -40,7 +40,7 @@ _STEPS: Final = ("MAIL", "RCPT", "DATA")
 
 
 class _Failed(Exception):
-    """The attempt is over. `reusable`: the connection can be used for another mail."""
+    """The attempt failed. `reusable` says whether the connection can be used for another mail."""
 
     def __init__(self, attempt: Attempt, *, reusable: bool = False) -> None:
         super().__init__(attempt.detail)
@@ -66,8 +66,10 @@ class _Connection:
 
 
 class SmtpChannel:
-    """Sends mail to one server (a relay) on at most `connections` connections. `open_socket` connects to
-    it, if that is not left to the SMTP library."""
+    """Sends mail to one relay over at most `connections` connections.
+
+    If `open_socket` is given, it opens the sockets instead of the SMTP library.
+    """
 
     def __init__(
         self,
@@ -104,9 +106,9 @@ class SmtpChannel:
 
     async def send(self, mail: Mail) -> Attempt:
         """Send the mail. The time-out includes the wait for a free connection."""
-        why_not = unfit(mail)
-        if why_not:
-            return Attempt(Sent.REFUSED, why_not, own_fault=True)
+        problem = unfit(mail)
+        if problem:
+            return Attempt(Sent.REFUSED, problem, own_fault=True)
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
         if self._free:
             self._free -= 1
@@ -121,7 +123,7 @@ class SmtpChannel:
             self._pass_on()
 
     async def fault(self) -> str:
-        """Connect and log in, and send nothing. Returns why that fails, or nothing."""
+        """Test connecting and logging in. Return the error message, or "" on success."""
         try:
             connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
         except _Failed as failed:
@@ -144,7 +146,7 @@ class SmtpChannel:
         return None
 
     async def forget(self, notices: list[str]) -> None:
-        """Nothing is kept here, and a server cannot be asked to delete a mail."""
+        """Do nothing: this channel stores no mails, and a server cannot be asked to delete one."""
 
     async def close(self) -> None:
         """Close idle connections; those in use close after their mail."""
@@ -153,50 +155,52 @@ class SmtpChannel:
             self._idle.pop().talk.say(b"QUIT\r\n")
 
     async def _turn(self, deadline_s: float) -> bool:
-        """Wait for a free connection; False if there was none in time. asyncio's semaphore and time-out do
-        the same, but take five times as long."""
+        """Wait for a free connection, and return False on timeout.
+
+        asyncio's semaphore and timeout do the same, but take five times as long.
+        """
         loop = asyncio.get_running_loop()
-        turn: asyncio.Future[bool] = loop.create_future()
-        self._line.append(turn)
-        timer = loop.call_at(deadline_s, _end, turn)
+        waiter: asyncio.Future[bool] = loop.create_future()
+        self._line.append(waiter)
+        timer = loop.call_at(deadline_s, _end, waiter)
         try:
-            return await turn
+            return await waiter
         except asyncio.CancelledError:
-            if not turn.cancelled() and turn.result():  # it was granted just now
+            if not waiter.cancelled() and waiter.result():  # it was granted just now
                 self._pass_on()
             raise
         finally:
             timer.cancel()
 
     def _pass_on(self) -> None:
-        """A connection is free: give it to the mail that waits longest."""
+        """Give a free connection slot to the mail that has waited longest."""
         while self._line:
-            turn = self._line.popleft()
-            if not turn.done():
-                turn.set_result(True)
+            waiter = self._line.popleft()
+            if not waiter.done():
+                waiter.set_result(True)
                 return
         self._free += 1
 
     async def _send(self, mail: Mail, deadline_s: float) -> Attempt:
-        kept = self._take_idle()
+        reused = self._take_idle()
         while True:
             try:
-                connection = kept or await self._connect(deadline_s)
+                connection = reused or await self._connect(deadline_s)
             except _Failed as failed:
                 return failed.attempt
             try:
                 attempt = await _transmit(connection, mail, deadline_s)
             except _Failed as failed:
-                is_used_up = kept is not None and _may_be_session_limit(failed.attempt)
+                is_used_up = reused is not None and _may_be_session_limit(failed.attempt)
                 self._done(connection, keep=failed.reusable and not is_used_up)
                 if not is_used_up:
                     return failed.attempt
-                kept = None
+                reused = None
                 continue
             except _Stale:
-                if kept is None:
+                if reused is None:
                     return Attempt(Sent.NOT_SENT, "the server closed the connection")
-                kept = self._take_idle()
+                reused = self._take_idle()
                 continue
             except BaseException:
                 connection.talk.abort()
@@ -235,19 +239,19 @@ class SmtpChannel:
             client.close()
             if self._tokens is not None:
                 self._tokens.discard()
-            answer = Answer(error.code, error.message.encode("utf-8", "replace"))
-            attempt = Attempt(Sent.NOT_SENT, detail_of("connect", answer), code=_code(answer), unreached=True)
+            reply = Answer(error.code, error.message.encode("utf-8", "replace"))
+            attempt = Attempt(Sent.NOT_SENT, detail_of("connect", reply), code=_code(reply), unreached=True)
             raise _Failed(attempt) from error
         except (SMTPException, OSError, TimeoutError) as error:
             client.close()
-            why = f"cannot connect: {_reason(error)}"
-            raise _Failed(Attempt(Sent.NOT_SENT, why, unreached=True)) from error
+            reason = f"cannot connect: {_reason(error)}"
+            raise _Failed(Attempt(Sent.NOT_SENT, reason, unreached=True)) from error
         transport = client.transport
         if transport is None or transport.is_closing():
             raise _Failed(Attempt(Sent.NOT_SENT, "the server closed the connection", unreached=True))
         offers = client.supports_extension
         return _Connection(
-            Conversation(cast("asyncio.Transport", transport)),  # uvloop's is one in all but its class
+            Conversation(cast("asyncio.Transport", transport)),  # uvloop's transport is duck-typed
             offers("pipelining"),
             offers("size"),
             offers("8bitmime"),
@@ -255,24 +259,24 @@ class SmtpChannel:
         )
 
     def _done(self, connection: _Connection, *, keep: bool) -> None:
-        talk = connection.talk
+        conversation = connection.talk
         if not keep:
-            talk.abort()
+            conversation.abort()
         elif self._closed or connection.mails >= _MAILS_PER_CONNECTION:
-            talk.say(b"QUIT\r\n")
-        elif talk.usable:
+            conversation.say(b"QUIT\r\n")
+        elif conversation.usable:
             connection.idle_since_s = asyncio.get_running_loop().time()
             self._idle.append(connection)
 
 
 def _may_be_session_limit(attempt: Attempt) -> bool:
-    """Some providers take only a few mails on each connection, so a new one is worth a try at once."""
+    """Return whether a refusal may be a limit on mails per connection, so that reconnecting could help."""
     is_refusal = attempt.code is not None and attempt.retry_after_s is None
     return is_refusal and (attempt.unreached or attempt.ambiguous)
 
 
 def fault_of(error: BaseException | None) -> AccountFault:
-    """What an organizer can correct, given the error of connecting and logging in."""
+    """Classify a connection or login error as a fault that the organizer can correct."""
     cause = error.__cause__ if error is not None and isinstance(error.__cause__, OSError) else error
     if isinstance(cause, NoToken):
         return cause.fault
@@ -290,7 +294,7 @@ def fault_of(error: BaseException | None) -> AccountFault:
 
 
 def unfit(mail: Mail) -> str:
-    """Why this mail must not be sent to any server; empty if it may. This is the last check.
+    """Return why this mail must not be sent, or "" if it is valid. This is the last check.
 
     A line end in an address would inject an SMTP command. In a message some servers take a single line feed
     or carriage return as a line end and others do not, which could end the message early (SMTP smuggling).
@@ -306,38 +310,38 @@ def unfit(mail: Mail) -> str:
             return f"the {whose} address has more than {limits.EMAIL_MAX_CHARS} bytes"
         if len(path.rpartition("@")[0].encode()) > _LOCAL_PART_MAX_BYTES:
             return f"the {whose} address has more than {_LOCAL_PART_MAX_BYTES} bytes before the @"
-    ends = mail.content.translate(None, _NO_LINE_END)
-    if ends != b"\r\n" * (len(ends) // 2):
+    line_ends = mail.content.translate(None, _NO_LINE_END)
+    if line_ends != b"\r\n" * (len(line_ends) // 2):
         return "the message holds a line end that is not CR LF"
     return ""
 
 
 async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> Attempt:
     """Send MAIL, RCPT, DATA and the message. Raises `_Failed` unless the server accepts it."""
-    talk, began_s = connection.talk, time.monotonic()
+    conversation, began_s = connection.talk, time.monotonic()
     commands = _envelope(connection, mail)
     try:
         if connection.pipelining:
-            answers = await talk.ask(b"".join(commands), len(commands), deadline_s)
+            replies = await conversation.ask(b"".join(commands), len(commands), deadline_s)
         else:
-            answers = await _one_by_one(talk, commands, deadline_s)
+            replies = await _one_by_one(conversation, commands, deadline_s)
     except Late as late:
         raise _Failed(Attempt(Sent.NOT_SENT, str(late))) from late
     except Lost as lost:
         if str(lost) == "the server does not speak SMTP":
             raise _Failed(Attempt(Sent.NOT_SENT, str(lost))) from lost
         raise _Stale from lost
-    if answers[-1].code != GO_ON or not all(answer.ok for answer in answers[:-1]):
-        await _refused(talk, mail, answers, deadline_s)
+    if replies[-1].code != GO_ON or not all(reply.ok for reply in replies[:-1]):
+        await _refused(conversation, mail, replies, deadline_s)
     connection.mails += 1
-    answer = await _content(talk, mail.content, deadline_s)
-    if answer.ok:
-        return Attempt(Sent.ACCEPTED, code=answer.code, latency_s=time.monotonic() - began_s)
-    raise _Failed(refusal("content", answer, mail), reusable=answer.code != CLOSING)
+    reply = await _content(conversation, mail.content, deadline_s)
+    if reply.ok:
+        return Attempt(Sent.ACCEPTED, code=reply.code, latency_s=time.monotonic() - began_s)
+    raise _Failed(refusal("content", reply, mail), reusable=reply.code != CLOSING)
 
 
 def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
-    """The commands before the message. Raises `_Failed` if the server lacks an extension for it."""
+    """Build the MAIL, RCPT and DATA commands. Raises `_Failed` if the server lacks a needed extension."""
     options = b""
     if _international(mail):
         if not connection.international:
@@ -345,8 +349,8 @@ def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
         options += b" SMTPUTF8"
     if not mail.content.isascii():
         if not connection.eight_bit:
-            why = "the server takes no mail beyond ASCII (8BITMIME)"
-            raise _Failed(Attempt(Sent.REFUSED, why, own_fault=True), reusable=True)
+            reason = "the server takes no mail beyond ASCII (8BITMIME)"
+            raise _Failed(Attempt(Sent.REFUSED, reason, own_fault=True), reusable=True)
         options += b" BODY=8BITMIME"
     if connection.size:
         options += b" SIZE=%d" % len(mail.content)
@@ -366,53 +370,55 @@ def _international(mail: Mail) -> bool:
 
 
 def _no_smtputf8(mail: Mail) -> Attempt:
-    """The result for a server that only accepts ASCII addresses. If the recipient's is ASCII, the
-    installation's own address is not, and mails wait until an operator changes it."""
+    """Return the result of a mail that needs SMTPUTF8 on a server without it.
+
+    If the recipient's address is ASCII, our own address is the cause, and mails wait until it is changed.
+    """
     if mail.recipient.isascii():
-        why = "the sender or reply_to has letters beyond ASCII before the @, and the server no SMTPUTF8"
-        return Attempt(Sent.NOT_SENT, why, unreached=True)
-    why = "the mail server takes no address with letters beyond ASCII before the @ (SMTPUTF8)"
-    return Attempt(Sent.REFUSED, why, own_fault=True)
+        reason = "the sender or reply_to has letters beyond ASCII before the @, and the server no SMTPUTF8"
+        return Attempt(Sent.NOT_SENT, reason, unreached=True)
+    reason = "the mail server takes no address with letters beyond ASCII before the @ (SMTPUTF8)"
+    return Attempt(Sent.REFUSED, reason, own_fault=True)
 
 
-async def _one_by_one(talk: Conversation, commands: list[bytes], deadline_s: float) -> list[Answer]:
+async def _one_by_one(conversation: Conversation, commands: list[bytes], deadline_s: float) -> list[Answer]:
     """Send each command after the answer to the previous one, for servers without PIPELINING."""
-    answers: list[Answer] = []
+    replies: list[Answer] = []
     for command in commands:
-        answers += await talk.ask(command, 1, deadline_s)
-        if not answers[-1].ok:
+        replies += await conversation.ask(command, 1, deadline_s)
+        if not replies[-1].ok:
             break
-    return answers
+    return replies
 
 
-async def _refused(talk: Conversation, mail: Mail, answers: list[Answer], deadline_s: float) -> None:
-    """The server refused the envelope: reset the connection for the next mail, and raise `_Failed`."""
-    step, answer = next(
-        (step, answer)
-        for step, answer in zip(_STEPS, answers, strict=False)
-        if not (answer.ok or (step == "DATA" and answer.code == GO_ON))
+async def _refused(conversation: Conversation, mail: Mail, replies: list[Answer], deadline_s: float) -> None:
+    """Reset the connection after a refused envelope, and raise `_Failed`."""
+    step, reply = next(
+        (step, reply)
+        for step, reply in zip(_STEPS, replies, strict=False)
+        if not (reply.ok or (step == "DATA" and reply.code == GO_ON))
     )
-    failed = _Failed(refusal(step, answer, mail), reusable=answer.code != CLOSING)
+    failed = _Failed(refusal(step, reply, mail), reusable=reply.code != CLOSING)
     if failed.reusable:
         # After 354 the server waits for a message even without recipients (RFC 2920, 3.1): send an empty one.
-        end = b".\r\n" if len(answers) == len(_STEPS) and answers[-1].code == GO_ON else b""
+        end = b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == GO_ON else b""
         try:
             if end:
-                await talk.ask(end, 1, deadline_s)
-            [reset] = await talk.ask(b"RSET\r\n", 1, deadline_s)
+                await conversation.ask(end, 1, deadline_s)
+            [reset] = await conversation.ask(b"RSET\r\n", 1, deadline_s)
             failed.reusable = reset.ok
         except Lost:
             failed.reusable = False
     raise failed
 
 
-async def _content(talk: Conversation, content: bytes, deadline_s: float) -> Answer:
+async def _content(conversation: Conversation, content: bytes, deadline_s: float) -> Answer:
     """Send the message with its final dot and wait for the answer. Without one the outcome is unknown."""
     stuffed = content.replace(b"\r\n.", b"\r\n..")
     if stuffed.startswith(b"."):
         stuffed = b"." + stuffed
     try:
-        [answer] = await talk.ask(
+        [reply] = await conversation.ask(
             stuffed + (b".\r\n" if stuffed.endswith(b"\r\n") else b"\r\n.\r\n"), 1, deadline_s
         )
     except Lost as lost:
@@ -420,27 +426,26 @@ async def _content(talk: Conversation, content: bytes, deadline_s: float) -> Ans
             raise _Failed(Attempt(Sent.NOT_SENT, f"{lost}, before the whole message had left")) from lost
         reason = f"transmitted, but the answer was lost: {lost}"
         raise _Failed(Attempt(Sent.UNKNOWN, reason)) from lost
-    return answer
+    return reply
 
 
 def _reason(error: Exception) -> str:
-    """Why there is no connection, as the system or TLS says it. No personal data was sent yet, so none is in
-    it."""
-    behind = error.__cause__ if isinstance(error.__cause__, OSError) else error
-    why = (str(behind) or type(error).__name__)[: limits.DETAIL_MAX_CHARS // 2]
-    remedy = ca_remedy(behind)
-    return f"{why}; {remedy}" if remedy else why
+    """Describe a connection error. The text has no personal data, because none was sent yet."""
+    cause = error.__cause__ if isinstance(error.__cause__, OSError) else error
+    reason = (str(cause) or type(error).__name__)[: limits.DETAIL_MAX_CHARS // 2]
+    remedy = ca_remedy(cause)
+    return f"{reason}; {remedy}" if remedy else reason
 
 
-def _code(answer: Answer) -> int | None:
-    """The code of an answer; None for -1, which the client uses if the answer is not SMTP."""
-    return answer.code if answer.code > 0 else None
+def _code(reply: Answer) -> int | None:
+    """Return the reply's code, or None for -1, which the client uses for a reply that is not SMTP."""
+    return reply.code if reply.code > 0 else None
 
 
 def _left_s(deadline_s: float) -> float:
     return max(0.1, deadline_s - asyncio.get_running_loop().time())
 
 
-def _end(turn: asyncio.Future[bool]) -> None:
-    if not turn.done():
-        turn.set_result(False)
+def _end(waiter: asyncio.Future[bool]) -> None:
+    if not waiter.done():
+        waiter.set_result(False)

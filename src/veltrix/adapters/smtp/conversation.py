@@ -1,7 +1,7 @@
-"""An SMTP connection after greeting and login: sends groups of commands and reads their answers (RFC 2920).
+"""An SMTP connection after greeting and login, which pipelines commands and reads replies (RFC 2920).
 
-It knows whether the operating system took everything that was written. If the connection is lost before the
-end of a message was taken, that message certainly did not arrive.
+It tracks whether the write buffer was flushed to the operating system. If the connection is lost before the
+end of a message was flushed, that message certainly did not arrive.
 """
 
 from __future__ import annotations
@@ -15,16 +15,15 @@ ANSWER_MAX_BYTES: Final = 32 * 1024
 
 
 class Lost(Exception):
-    """The connection is lost or its answers are not SMTP. `flushed`: the system had taken everything
-    written."""
+    """The connection is lost or does not speak SMTP. `flushed` says whether the write buffer was empty."""
 
-    def __init__(self, why: str, *, flushed: bool) -> None:
-        super().__init__(why)
+    def __init__(self, reason: str, *, flushed: bool) -> None:
+        super().__init__(reason)
         self.flushed = flushed
 
 
 class Late(Lost):
-    """No answer came in time."""
+    """The server did not reply in time."""
 
 
 class Conversation(asyncio.Protocol):
@@ -40,8 +39,8 @@ class Conversation(asyncio.Protocol):
         self._waiter: asyncio.Future[None] | None = None
         self._flushed = True
         self._why = ""
-        # So that the transport reports if the system did not take everything at once. Not 0, because TLS
-        # pauses as soon as it holds that much, which would always be true.
+        # Make the transport call `pause_writing` whenever data stays buffered. The limit is not 0, because
+        # the TLS transport pauses once it holds that much, which would always be true.
         transport.set_write_buffer_limits(high=1, low=0)
         transport.set_protocol(self)
 
@@ -50,14 +49,15 @@ class Conversation(asyncio.Protocol):
         """Whether another command can be sent: it is open and had no unexpected answers."""
         return not self._why and not self._transport.is_closing()
 
-    async def ask(self, commands: bytes, answers: int, deadline_s: float) -> list[Answer]:
-        """Write commands and wait for that many answers. There are fewer if the server says that it closes.
+    async def ask(self, commands: bytes, reply_count: int, deadline_s: float) -> list[Answer]:
+        """Write commands and return `reply_count` replies, or fewer if the server announces that it closes.
 
-        Raises `Lost`, or `Late` after the deadline (by the loop's clock); the connection is closed then.
+        Raises `SmtpConnectionLost`, or `ReplyTimeout` after the deadline (by the loop's clock). The
+        connection is then closed.
         """
         if not self.usable:
             raise Lost(self._why or "the server closed the connection", flushed=False)
-        self._wanted = answers
+        self._wanted = reply_count
         self._waiter = self._loop.create_future()
         timer = self._loop.call_at(deadline_s, self._expire)
         self._transport.write(commands)
@@ -70,8 +70,8 @@ class Conversation(asyncio.Protocol):
             timer.cancel()
             self._waiter = None
             self._wanted = 0
-        found, self._answers = self._answers, []
-        return found
+        replies, self._answers = self._answers, []
+        return replies
 
     def abort(self) -> None:
         """Close the connection at once, without sending the rest."""
@@ -86,15 +86,15 @@ class Conversation(asyncio.Protocol):
             self.abort()
 
     def pause_writing(self) -> None:
-        """The system did not take everything at once."""
+        """Record that the write buffer has unsent data."""
         self._flushed = False
 
     def resume_writing(self) -> None:
-        """The system took the rest."""
+        """Record that the write buffer is empty again."""
         self._flushed = True
 
     def data_received(self, data: bytes) -> None:
-        """Answers, or parts of them."""
+        """Parse the complete reply lines and buffer the rest."""
         if self._partial:
             data = self._partial + data
         lines = data.split(b"\n")
@@ -105,32 +105,30 @@ class Conversation(asyncio.Protocol):
             self._fail("an answer is too long")
 
     def eof_received(self) -> None:
-        """The server closed its side."""
         self._fail("the server closed the connection")
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The connection is closed."""
         self._fail("the server closed the connection" if exc is None else "the connection was lost")
 
     def _take(self, line: bytes) -> None:
-        code, mark = line[:3], line[3:4]
-        if not code.isdigit() or mark not in (b" ", b"-", b"", b"\r"):
+        code, separator = line[:3], line[3:4]
+        if not code.isdigit() or separator not in (b" ", b"-", b"", b"\r"):
             self._fail("the server does not speak SMTP")
             return
-        if mark == b"-":
+        if separator == b"-":
             self._lines.append(line[4:])
             return
-        said = line[4:]
+        text = line[4:]
         if self._lines:
-            said = b"\n".join([*self._lines, said])
+            text = b"\n".join([*self._lines, text])
             self._lines = []
-        answer = Answer(int(code), said)
+        reply = Answer(int(code), text)
         waiter = self._waiter
         if waiter is None or waiter.done():
             self._fail("the server sent an unexpected answer")  # usually that it closes an idle connection
             return
-        self._answers.append(answer)
-        if len(self._answers) >= self._wanted or answer.code == CLOSING:
+        self._answers.append(reply)
+        if len(self._answers) >= self._wanted or reply.code == CLOSING:
             waiter.set_result(None)
 
     def _expire(self) -> None:
@@ -139,10 +137,10 @@ class Conversation(asyncio.Protocol):
             waiter.set_exception(Late("the server did not answer in time", flushed=self._flushed))
         self.abort()
 
-    def _fail(self, why: str) -> None:
-        self._why = self._why or why
+    def _fail(self, reason: str) -> None:
+        self._why = self._why or reason
         waiter = self._waiter
         if waiter is not None and not waiter.done():
-            waiter.set_exception(Lost(why, flushed=self._flushed))
+            waiter.set_exception(Lost(reason, flushed=self._flushed))
         if not self._transport.is_closing():
             self._transport.abort()

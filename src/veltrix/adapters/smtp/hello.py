@@ -41,13 +41,15 @@ class Client(SMTP):
 
 
 def full_name() -> str:
-    """This host's name if it is a full domain name, else a mark for `Client`. Asks no name server, which
-    could take long."""
+    """Return this host's name if fully qualified, else a placeholder that `Client` replaces with its address.
+
+    No DNS lookup is made, because it could be slow.
+    """
     name = socket.gethostname()
     return name if _FULL_NAME.fullmatch(name) else _NO_NAME
 
 
 def address_literal(address: str) -> str:
-    """An IP address as SMTP writes it (RFC 5321, 4.1.3)."""
+    """Format an IP address as an SMTP address literal (RFC 5321, 4.1.3)."""
     ip = ip_address(address.partition("%")[0])
     return f"[{ip}]" if ip.version == 4 else f"[IPv6:{ip}]"

@@ -31,10 +31,10 @@ _UID: Final = re.compile(rb"\bUID (\d+)", re.IGNORECASE)
 
 
 class _Client(imaplib.IMAP4):
-    """Uses a connected socket, and reads a limited amount from it."""
+    """An IMAP client on an already connected socket, with a limit on the bytes that it reads."""
 
-    def __init__(self, connected: socket.socket, host: str) -> None:
-        self._connected = connected
+    def __init__(self, sock: socket.socket, host: str) -> None:
+        self._connected = sock
         self._bytes_left = limits.IMAP_SESSION_MAX_BYTES
         super().__init__(host)
 
@@ -71,20 +71,18 @@ class _Client(imaplib.IMAP4):
 
 
 async def read_inbox(
-    connected: socket.socket,
+    sock: socket.socket,
     tls: ssl.SSLContext,
     account: MailAccount,
     token: str,
     after: InboxPosition | None,
 ) -> InboxPage | AccountFault:
-    """Closes the socket. Raises `OSError`."""
+    """Read the next page of delivery reports over the socket, and close it. Raises `OSError`."""
     # A thread of its own, because a slow server must not occupy the shared ones.
     thread = ThreadPoolExecutor(1, "imap")
-    with connected:
+    with sock:
         try:
-            return await asyncio.wrap_future(
-                thread.submit(_session, connected.dup(), tls, account, token, after)
-            )
+            return await asyncio.wrap_future(thread.submit(_session, sock.dup(), tls, account, token, after))
         except (imaplib.IMAP4.error, ValueError) as error:
             if isinstance(error, OSError):  # an invalid certificate is both
                 raise
@@ -92,11 +90,11 @@ async def read_inbox(
         finally:
             thread.shutdown(wait=False)
             with suppress(OSError):
-                connected.shutdown(socket.SHUT_RDWR)  # ends the thread after a timeout
+                sock.shutdown(socket.SHUT_RDWR)  # ends the thread after a timeout
 
 
 def _session(
-    connected: socket.socket,
+    sock: socket.socket,
     tls: ssl.SSLContext,
     account: MailAccount,
     token: str,
@@ -104,10 +102,10 @@ def _session(
 ) -> InboxPage | AccountFault:
     server = account.imap
     assert server is not None
-    connected.settimeout(limits.IMAP_SESSION_S)
+    sock.settimeout(limits.IMAP_SESSION_S)
     if server.security is MailSecurity.TLS:
-        connected = tls.wrap_socket(connected, server_hostname=server.host)
-    with connected, _Client(connected, server.host) as client:
+        sock = tls.wrap_socket(sock, server_hostname=server.host)
+    with sock, _Client(sock, server.host) as client:
         if server.security is MailSecurity.STARTTLS:
             if "STARTTLS" not in client.capabilities:
                 return AccountFault.ENCRYPTION
@@ -140,19 +138,22 @@ def _log_in(client: _Client, account: MailAccount, token: str) -> None:
 
 def _page(client: _Client, after: InboxPosition) -> InboxPage:
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
-    found = client.ask("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
-    new = sorted(uid for uid in map(int, found.split()) if uid > after.uid)  # `*` is always the last mail
-    page = new[: limits.IMAP_MAILS_PER_SESSION]
+    search_result = client.ask("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
+    # `*` is always the last mail.
+    new_uids = sorted(uid for uid in map(int, search_result.split()) if uid > after.uid)
+    page = new_uids[: limits.IMAP_MAILS_PER_SESSION]
     headers = _fetch(client, page, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
     reports = [uid for uid in page if may_be_report(headers.get(uid, b""))]
     if len(reports) > limits.IMAP_REPORTS_PER_SESSION:
         page = reports = reports[: limits.IMAP_REPORTS_PER_SESSION]
     contents = _fetch(client, reports, f"[]<0.{limits.REPORT_MAX_BYTES}>")
-    return InboxPage(list(contents.values()), after._replace(uid=max(page, default=after.uid)), page != new)
+    return InboxPage(
+        list(contents.values()), after._replace(uid=max(page, default=after.uid)), page != new_uids
+    )
 
 
 def _fetch(client: _Client, uids: list[int], section: str) -> dict[int, bytes]:
-    """Servers name a mail's UID before its section, or after it."""
+    """Fetch a section of each mail, by UID. Servers may put the UID before or after the section."""
     data = client.ask("FETCH", ",".join(map(str, uids)), f"(UID BODY.PEEK{section})") if uids else []
     return {
         int(uid[1]): item[1]

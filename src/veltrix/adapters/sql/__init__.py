@@ -1,4 +1,4 @@
-"""Stores for what is read and written a few rows at a time, in SQL that PostgreSQL and SQLite understand.
+"""Stores that access a few rows at a time, in SQL that both PostgreSQL and SQLite understand.
 
-They need `Tables`, which the adapters of PostgreSQL and SQLite provide. `app` connects them.
+They run on the `Tables` protocol, which both database adapters implement. `app` wires them together.
 """

@@ -29,8 +29,8 @@ class SqlAccess:
             raise Rejected(f"key {key.id} already exists")
 
     async def find(self, key_id: str) -> ApiKey | None:
-        found = await self._tables.read(f"{_SELECT} WHERE id = $1", key_id)
-        return _key(found[0]) if found else None
+        rows = await self._tables.read(f"{_SELECT} WHERE id = $1", key_id)
+        return _key(rows[0]) if rows else None
 
     async def keys(self) -> list[ApiKey]:
         return [_key(row) for row in await self._tables.read(f"{_SELECT} ORDER BY organizer, created_ms, id")]

@@ -1,4 +1,7 @@
-"""Documents in SQL."""
+"""The SQL store of documents: versioned data beside the ledger, such as notes and jobs.
+
+The column `about` holds the id of a document's subject.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ SELECT {_COLUMNS} FROM wanted JOIN registration.documents ON organizer = $1 AND 
     ORDER BY newest.created_ms DESC, newest.id DESC LIMIT 1
 )
 """
-"""Looks up the newest of each, because things such as notes have many versions."""
+"""Looks up only the newest document of each subject, because notes, for example, have many versions."""
 _EXPIRED: Final = """
 (organizer, kind, id) IN (
     SELECT organizer, kind, id FROM registration.documents WHERE expires_ms > 0 AND expires_ms <= $1 LIMIT $2
@@ -41,13 +44,13 @@ class SqlDocuments:
     async def add(self, documents: Sequence[Document]) -> list[bool]:
         if not documents:
             return []
-        rows = [_row(each) for each in documents]
+        rows = [_row(document) for document in documents]
         query = (
             f"INSERT INTO registration.documents ({_COLUMNS}) VALUES {row_marks(len(rows), len(rows[0]))} "
             "ON CONFLICT DO NOTHING RETURNING organizer, kind, id"
         )
         added = {tuple(row) for row in await self._tables.write(query, *chain.from_iterable(rows))}
-        return [(each.organizer, each.kind, each.id) in added for each in documents]
+        return [(document.organizer, document.kind, document.id) in added for document in documents]
 
     async def change(self, document: Document) -> bool:
         changed = await self._tables.write(
@@ -59,8 +62,8 @@ class SqlDocuments:
 
     async def document(self, organizer: str, kind: str, document: str) -> Document | None:
         where = "organizer = $1 AND kind = $2 AND id = $3"
-        found = await self._read(f"{_SELECT} WHERE {where}", organizer, kind, document)
-        return found[0] if found else None
+        matches = await self._read(f"{_SELECT} WHERE {where}", organizer, kind, document)
+        return matches[0] if matches else None
 
     async def documents(self, selection: Selection, limit: int) -> list[Document]:
         values: list[Any] = [selection.organizer, selection.kind, limit]
@@ -77,9 +80,9 @@ class SqlDocuments:
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         if not about:
             return []
-        things = list(dict.fromkeys(about))
-        query = _LATEST.format(wanted=", ".join(marks(1, after=2 + index) for index in range(len(things))))
-        return await self._read(query, organizer, kind, *things)
+        subjects = list(dict.fromkeys(about))
+        query = _LATEST.format(wanted=", ".join(marks(1, after=2 + index) for index in range(len(subjects))))
+        return await self._read(query, organizer, kind, *subjects)
 
     async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
         where = "kind = $1 AND due_ms > 0 AND due_ms <= $2 ORDER BY due_ms, organizer, id LIMIT $3"

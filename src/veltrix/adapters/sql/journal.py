@@ -1,4 +1,7 @@
-"""The stored journal in SQL."""
+"""The SQL store of the journal, which lists charges and movements of money, with monthly totals.
+
+A cursor per partition records up to which fact the journal has been built.
+"""
 
 from __future__ import annotations
 
@@ -171,7 +174,7 @@ class SqlJournal:
 
 
 def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> str:
-    """The conditions that have operands, each after `AND`. Appends the operands to `values`."""
+    """Return an `AND` clause for each condition that has operands, and append the operands to `values`."""
     text = ""
     for condition, operands in conditions:
         if any(operands):

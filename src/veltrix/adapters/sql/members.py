@@ -37,8 +37,8 @@ class SqlMembers:
         )
 
     async def member(self, member: str) -> Member | None:
-        found = await self._tables.read(f"{_MEMBER} WHERE id = $1", member)
-        return _member(found[0]) if found else None
+        rows = await self._tables.read(f"{_MEMBER} WHERE id = $1", member)
+        return _member(rows[0]) if rows else None
 
     async def members(self, organizer: str) -> list[Member]:
         query = f"{_MEMBER} WHERE organizer = $1 ORDER BY created_ms, id"
@@ -60,13 +60,13 @@ class SqlMembers:
         return await self._tables.transaction(remove)
 
     async def add_sign_in(self, link: SignIn) -> None:
-        old_ms = link.expires_ms - limits.SIGN_INS_KEPT_S * 1000
-        await self._tables.write("DELETE FROM registration.sign_ins WHERE expires_ms < $1", old_ms)
+        cutoff_ms = link.expires_ms - limits.SIGN_INS_KEPT_S * 1000
+        await self._tables.write("DELETE FROM registration.sign_ins WHERE expires_ms < $1", cutoff_ms)
         await self._tables.write(_ADD_SIGN_IN, link.token, link.member, link.expires_ms)
 
     async def sign_in(self, token: str) -> SignIn | None:
-        found = await self._tables.read(f"{_SIGN_IN} WHERE token = $1", token)
-        return SignIn(*found[0]) if found else None
+        rows = await self._tables.read(f"{_SIGN_IN} WHERE token = $1", token)
+        return SignIn(*rows[0]) if rows else None
 
     async def use_sign_in(self, token: str) -> bool:
         query = "DELETE FROM registration.sign_ins WHERE token = $1 RETURNING token"
@@ -77,8 +77,8 @@ class SqlMembers:
         await self._tables.write(_ADD_SESSION, *row)
 
     async def session(self, token: str) -> Session | None:
-        found = await self._tables.read(f"{_SESSION} WHERE token = $1", token)
-        return Session(*found[0]) if found else None
+        rows = await self._tables.read(f"{_SESSION} WHERE token = $1", token)
+        return Session(*rows[0]) if rows else None
 
     async def sessions(self, member: str) -> list[Session]:
         query = f"{_SESSION} WHERE member = $1 ORDER BY seen_ms DESC, token"

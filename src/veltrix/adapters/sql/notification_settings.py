@@ -1,7 +1,7 @@
 """Notification settings and admin actions in SQL. The command line writes them too while the platform runs.
 
 Each change begins with an update of `revisions`, whose row stays locked until the commit. So changes happen
-one after the other, and each sees what the one before has written.
+one after the other, and each sees what the one before has written. The table `orders` holds admin actions.
 """
 
 from __future__ import annotations
@@ -107,11 +107,14 @@ class SqlNotificationSettings:
 
     async def put_endpoint(self, endpoint: Endpoint) -> None:
         async def put(run: Run) -> None:
-            known = await run("SELECT organizer FROM outreach.endpoints WHERE id = $1", endpoint.id)
-            if known and known[0][0] != endpoint.organizer:
+            existing = await run("SELECT organizer FROM outreach.endpoints WHERE id = $1", endpoint.id)
+            if existing and existing[0][0] != endpoint.organizer:
                 raise Rejected(f"endpoint {endpoint.id} belongs to another organizer")
             query = "SELECT id FROM outreach.endpoints WHERE organizer = $1"
-            if not known and len(await run(query, endpoint.organizer)) >= limits.ENDPOINTS_PER_ORGANIZER_MAX:
+            if (
+                not existing
+                and len(await run(query, endpoint.organizer)) >= limits.ENDPOINTS_PER_ORGANIZER_MAX
+            ):
                 raise Rejected(
                     f"an organizer can have at most {limits.ENDPOINTS_PER_ORGANIZER_MAX} endpoints"
                 )
@@ -120,8 +123,8 @@ class SqlNotificationSettings:
         await self._change(put)
 
     async def endpoint(self, endpoint: str) -> Endpoint | None:
-        found = await self._tables.read(f"{_ENDPOINT} WHERE id = $1", endpoint)
-        return _endpoint(found[0]) if found else None
+        rows = await self._tables.read(f"{_ENDPOINT} WHERE id = $1", endpoint)
+        return _endpoint(rows[0]) if rows else None
 
     async def endpoints(self, organizer: str | None = None) -> list[Endpoint]:
         query = f"{_ENDPOINT} WHERE organizer = coalesce($1, organizer) ORDER BY id"
@@ -140,8 +143,8 @@ class SqlNotificationSettings:
                 raise Rejected(f"endpoint {secret.endpoint} does not exist")
             query = "DELETE FROM outreach.secrets WHERE endpoint = $1 AND ends_ms <= $2"
             await run(query, secret.endpoint, secret.created_ms)
-            theirs = await run("SELECT id FROM outreach.secrets WHERE endpoint = $1", secret.endpoint)
-            if len(theirs) >= limits.WEBHOOK_SECRETS_MAX:
+            existing = await run("SELECT id FROM outreach.secrets WHERE endpoint = $1", secret.endpoint)
+            if len(existing) >= limits.WEBHOOK_SECRETS_MAX:
                 raise Rejected(f"an endpoint can have at most {limits.WEBHOOK_SECRETS_MAX} secrets")
             if others_end_ms is not None:
                 await run(_END_OTHERS, others_end_ms, secret.endpoint, secret.scheme.value)
@@ -164,8 +167,8 @@ class SqlNotificationSettings:
         if not suppressions:
             return 0
         rows = [
-            (each.organizer, each.address, each.category, each.reason.value, each.created_ms, each.detail)
-            for each in suppressions
+            (item.organizer, item.address, item.category, item.reason.value, item.created_ms, item.detail)
+            for item in suppressions
         ]
         query = (
             f"INSERT INTO outreach.suppressions ({_SUPPRESSION}) VALUES {row_marks(len(rows), 6)} "
@@ -180,10 +183,10 @@ class SqlNotificationSettings:
 
     async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
         pairs = msgspec.json.encode(dict(enumerate(asked))).decode()
-        found: dict[tuple[str, str], set[str]] = {}
+        by_address: dict[tuple[str, str], set[str]] = {}
         for organizer, address, category in await self._tables.read(_SUPPRESSED, pairs):
-            found.setdefault((organizer, address), set()).add(category)
-        return {each: frozenset(categories) for each, categories in found.items()}
+            by_address.setdefault((organizer, address), set()).add(category)
+        return {key: frozenset(categories) for key, categories in by_address.items()}
 
     async def suppressions(
         self, organizer: str, after: tuple[str, str] | None, limit: int
@@ -195,8 +198,8 @@ class SqlNotificationSettings:
         key = (template.organizer, template.kind, template.locale)
 
         async def save(run: Run) -> None:
-            found = await run(_ONE_TEMPLATE, *key, None)
-            last = NoticeTemplate(*found[0]).version if found else 0
+            rows = await run(_ONE_TEMPLATE, *key, None)
+            last = NoticeTemplate(*rows[0]).version if rows else 0
             if template.version != last + 1:
                 raise Rejected(f"the template is at version {last}; save version {last + 1}")
             texts = (template.subject, template.text, template.html)
@@ -207,8 +210,8 @@ class SqlNotificationSettings:
     async def template(
         self, organizer: str, kind: str, locale: str, version: int | None = None
     ) -> NoticeTemplate | None:
-        found = await self._tables.read(_ONE_TEMPLATE, organizer, kind, locale, version)
-        return NoticeTemplate(*found[0]) if found else None
+        rows = await self._tables.read(_ONE_TEMPLATE, organizer, kind, locale, version)
+        return NoticeTemplate(*rows[0]) if rows else None
 
     async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
         return [NoticeTemplate(*row) for row in await self._tables.read(_LAST_TEMPLATES, organizer)]
@@ -223,11 +226,11 @@ class SqlNotificationSettings:
         return seq
 
     async def add_actions(self, actions: Sequence[AdminAction]) -> list[int]:
-        """Append admin actions. They wait for each other, so their numbers have no gaps."""
+        """Append admin actions. Concurrent calls are serialized, so sequence numbers have no gaps."""
 
         async def add(run: Run) -> list[int]:
             await run("UPDATE outreach.revisions SET revision = revision")
-            return [await _add_action(run, each) for each in actions]
+            return [await _add_action(run, action) for action in actions]
 
         return await self._tables.transaction(add)
 
@@ -264,7 +267,7 @@ class SqlNotificationSettings:
         await self._tables.close()
 
     async def _change(self, work: Callable[[Run], Awaitable[T]]) -> T:
-        """Change what others keep in memory until the revision rises."""
+        """Run `work` in a transaction that raises the revision, which invalidates readers' caches."""
 
         async def change(run: Run) -> T:
             await run("UPDATE outreach.revisions SET revision = revision + 1")
@@ -274,10 +277,10 @@ class SqlNotificationSettings:
 
 
 async def _add_action(run: Run, action: AdminAction) -> int:
-    """Append an action, and return its number; that of the first one if its request is repeated."""
+    """Append an action and return its number. A repeated request returns the original action's number."""
     query = "SELECT seq FROM outreach.orders WHERE request = $1 AND request <> ''"
-    found = await run(query, action.request) or await run(_ADD_ACTION, *_action_row(action))
-    return int(found[0][0])
+    rows = await run(query, action.request) or await run(_ADD_ACTION, *_action_row(action))
+    return int(rows[0][0])
 
 
 def _endpoint_row(endpoint: Endpoint) -> tuple[Any, ...]:
@@ -291,12 +294,12 @@ def _endpoint_row(endpoint: Endpoint) -> tuple[Any, ...]:
 def _endpoint(row: Any) -> Endpoint:
     id_, organizer, url, kinds, ordered, on_unknown, description, enabled, *rest = row
     created_ms, changed_ms, rate_per_s, format_ = rest
-    how = (frozenset(kinds.split()), bool(ordered), OnUnknown(on_unknown))
+    options = (frozenset(kinds.split()), bool(ordered), OnUnknown(on_unknown))
     return Endpoint(
         id_,
         organizer,
         url,
-        *how,
+        *options,
         description,
         bool(enabled),
         created_ms,
@@ -316,8 +319,8 @@ def _action_row(action: AdminAction) -> tuple[Any, ...]:
 
 def _action(row: Any) -> AdminAction:
     kind, organizer, created_ms, wanted, target, addresses, payload, by, request, seq = row
-    about = None if wanted is None else _wanted.decode(wanted)
+    notice_filter = None if wanted is None else _wanted.decode(wanted)
     hashes = tuple(addresses.split())
     return AdminAction(
-        AdminActionKind(kind), organizer, created_ms, about, target, hashes, payload, by, seq, request
+        AdminActionKind(kind), organizer, created_ms, notice_filter, target, hashes, payload, by, seq, request
     )

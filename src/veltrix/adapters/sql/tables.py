@@ -1,4 +1,4 @@
-"""What the stores in SQL need of a database."""
+"""The database interface that the SQL stores use, and helpers that build placeholders."""
 
 from __future__ import annotations
 
@@ -7,27 +7,29 @@ from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Any]]]
-"""Runs a statement with its values, and returns the rows that it returns."""
+"""A function that runs a statement with its values and returns the resulting rows."""
 
 
 class Tables(Protocol):
-    """Runs statements as PostgreSQL writes them: values are `$1`, `$2`, and tables have their schema.
+    """Runs statements in PostgreSQL's syntax: `$1` placeholders and schema-qualified table names.
 
-    Raises `Rejected` for what a constraint forbids, `Unavailable`, or `OutcomeUnknown`.
+    Raises `Rejected` for a constraint violation, `Unavailable`, or `OutcomeUnknown`.
     """
 
     async def read(self, query: str, *values: Any) -> list[Any]:
-        """The rows that a query finds."""
+        """Run a query and return its rows."""
         ...
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
-        """Run one statement. It is durable when this returns the rows of its `RETURNING`."""
+        """Commit one statement durably, and return the rows of its RETURNING clause."""
         ...
 
     async def transaction(self, work: Callable[[Run], Awaitable[T]]) -> T:
-        """Run all statements of `work` or, if it raises, none. They are durable when this returns its result.
+        """Run `work` in a transaction, and return its result after a durable commit.
 
-        `work` waits for nothing else, because others wait for it.
+        Roll back if it raises.
+
+        `work` must await nothing but its statements, because it blocks other writers.
         """
         ...
 
@@ -37,10 +39,10 @@ class Tables(Protocol):
 
 
 def marks(count: int, *, after: int = 0) -> str:
-    """`($1, $2, …)` for so many values that come after others."""
+    """Return `count` placeholders, such as `($1, $2)`, numbered from `after + 1`."""
     return f"({', '.join(f'${after + number}' for number in range(1, count + 1))})"
 
 
 def row_marks(rows: int, width: int) -> str:
-    """`($1, $2), ($3, $4), …` for the values of several rows."""
+    """Return the placeholders of several rows, such as `($1, $2), ($3, $4)`."""
     return ", ".join(marks(width, after=row * width) for row in range(rows))

@@ -39,12 +39,12 @@ else:
     }
 
     def __getattr__(name: str) -> Any:
-        """One of the classes."""
+        """Import an exported name on first use."""
         if name not in _MODULES:
             raise AttributeError(name)
-        found = getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
-        globals()[name] = found
-        return found
+        value = getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
+        globals()[name] = value
+        return value
 
 
 __all__ = [

@@ -19,7 +19,7 @@ _PAGES_PER_STEP: Final = 1_000
 def copy_databases(
     sources: Sequence[Path], targets: Sequence[Path], step: Callable[[int, int], None]
 ) -> None:
-    """Copy each source to the target at the same place; `step(done, total)` counts pages.
+    """Copy each source to the target with the same index; `step(done, total)` counts pages.
 
     Every file is read as it is when the call begins. The snapshots are taken in order, within milliseconds,
     so a later file may have a little more than an earlier one. Writers are not blocked; their WAL files grow
@@ -27,12 +27,12 @@ def copy_databases(
     """
     with ExitStack() as stack:
         snapshots = [stack.enter_context(closing(_snapshot(path))) for path in sources]
-        sizes = [int(each.execute("PRAGMA page_count").fetchone()[0]) for each in snapshots]
+        sizes = [int(snapshot.execute("PRAGMA page_count").fetchone()[0]) for snapshot in snapshots]
         copied = 0
         for path, source, target, size in zip(sources, snapshots, targets, sizes, strict=True):
 
-            def progress(_: int, left: int, total: int, before: int = copied) -> None:
-                step(before + total - left, sum(sizes))
+            def progress(_: int, remaining: int, total: int, before: int = copied) -> None:
+                step(before + total - remaining, sum(sizes))
 
             try:
                 _copy(source, target, progress)
@@ -42,7 +42,7 @@ def copy_databases(
 
 
 def _snapshot(path: Path) -> sqlite3.Connection:
-    """A connection that sees the file as it is now."""
+    """Open a connection with a read snapshot of the file."""
     try:
         connection = sqlite3.connect(
             f"{path.absolute().as_uri()}?mode=ro",
@@ -60,9 +60,9 @@ def _snapshot(path: Path) -> sqlite3.Connection:
 
 
 def _failed(source: Path, target: Path, error: Exception) -> PortError:
-    """The error to raise: a damaged file is the source, and a disk with a problem the target's."""
-    broken = getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED
-    return unusable(source if broken else target, error)
+    """Return the error for a failed copy. Corruption is attributed to the source, all else to the target."""
+    is_corrupt = getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED
+    return unusable(source if is_corrupt else target, error)
 
 
 def _copy(source: sqlite3.Connection, path: Path, progress: Callable[[int, int, int], None]) -> None:

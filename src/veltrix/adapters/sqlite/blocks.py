@@ -1,5 +1,6 @@
 """Lists the blocks of decisions that a ledger has, for look-ups in indexes that are sorted by block.
 
+A block is a run of decisions whose ids are equal when shifted right by `BLOCK_SHIFT`.
 Offsets have large gaps where a log was replaced, so the blocks are not simply all up to the newest.
 """
 
@@ -15,7 +16,7 @@ _BEFORE: Final = f"SELECT max(id) >> {BLOCK_SHIFT} FROM decisions WHERE id >= ? 
 
 
 class Blocks:
-    """The blocks, newest first in each partition. Reads only those that came since the last call."""
+    """A cache of block numbers, newest first in each partition, which reads only newly added blocks."""
 
     def __init__(self) -> None:
         self._reached: dict[int, int] = {}
@@ -23,7 +24,7 @@ class Blocks:
         self._listed = "[]"
 
     def listed(self, connection: sqlite3.Connection) -> str:
-        """All blocks as a JSON array, for queries."""
+        """Return all block numbers as a JSON array, for use in queries."""
         changed = False
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
             newest = (next_offset - 1) >> BLOCK_SHIFT

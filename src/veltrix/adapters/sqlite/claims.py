@@ -1,8 +1,10 @@
-"""Claims due notices and records the results of their attempts.
+"""Claims due notices (mails and webhooks) under a lease, and records the results of their attempts.
 
-PostgreSQL has the same rules in `notification_claims.sql`; `test_notice_equivalence.py` compares them.
+PostgreSQL has the same rules in `notification_claims.sql`; `test_notice_equivalence.py` compares them. A
+target is a webhook endpoint or mail server, and `place` is a notice's row number. Ordered notices form one
+queue per target and event.
 
-Everything here runs inside a transaction of `SqliteNotices`. `moved` collects how the number of notices in
+Everything here runs inside a transaction of `SqliteNotices`. `deltas` collects how the number of notices in
 each status changes. `defer` leaves a write to the thread that commits, if nothing here reads it afterwards.
 """
 
@@ -67,7 +69,7 @@ WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.th
             OR a.status IN ('pending', 'unknown') AND a.due_ms <= ?2 + {limits.MAIL_ORDER_WAIT_MS})
     END
 """
-"""When the earlier mails of the order of mail `n` are due; NULL if it waits for none."""
+"""The latest due time of the earlier mails of the same order that mail `n` must wait for, or NULL."""
 _DUE: Final = f"""
 SELECT due_ms, place, status, attempts, fence, tried_before, {NOTICE_COLUMNS},
     CASE WHEN channel <> 'webhook' AND (registration <> '' OR thread <> '') THEN ({_BLOCKED_UNTIL}) END
@@ -144,46 +146,46 @@ def claim(
     limit: int,
     lease_ms: int,
     allowed: ConcurrencyLimits,
-    moved: Moved,
+    deltas: Moved,
     defer: Defer,
 ) -> tuple[list[Claimed], bool]:
-    """Returns the claimed notices, and whether anything was written."""
-    wrote = _lose(connection, now_ms, allowed, moved)
-    wrote |= _expire(connection, now_ms, moved)
-    standing = {
+    """Claim up to `limit` due notices. Return them, and whether anything was written."""
+    wrote = _lose(connection, now_ms, allowed, deltas)
+    wrote |= _expire(connection, now_ms, deltas)
+    targets = {
         name: row
         for name, *row in connection.execute(
             "SELECT name, state, why, blocked_until_ms, paced_ms FROM targets"
         )
     }
-    found: list[tuple[Any, ...]] = []
+    candidates: list[tuple[Any, ...]] = []
     target = ""
     while (row := connection.execute(_NEXT_TARGET, (target,)).fetchone()) is not None:
         target = row[0]
-        state, why, blocked_ms, paced_ms = standing.get(target, ("closed", "", 0, 0.0))
+        state, reason, blocked_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
         if state == TargetState.DISABLED:
-            wrote |= _end_disabled(connection, target, why, now_ms, moved)
+            wrote |= _end_disabled(connection, target, reason, now_ms, deltas)
             continue
         if blocked_ms > now_ms:
             continue
-        most = _most(allowed.of(target), limit, state, paced_ms, now_ms)
-        if most > 0:
-            due, aside = _due(connection, target, now_ms, most)
-            found += due
-            wrote |= aside
-    found.sort(key=lambda row: row[:2])
-    taken = found[:limit]
+        max_count = _most(allowed.of(target), limit, state, paced_ms, now_ms)
+        if max_count > 0:
+            due, postponed = _due(connection, target, now_ms, max_count)
+            candidates += due
+            wrote |= postponed
+    candidates.sort(key=lambda row: row[:2])
+    taken = candidates[:limit]
     if not taken:
         return [], wrote
     claimed: list[Claimed] = []
     for _, _, status, attempts, fence, before, *fields in taken:
-        moved[status] -= 1
+        deltas[status] -= 1
         claimed.append(Claimed(notice_of(fields), attempts + 1 - (before or 0), fence + 1))
-    moved["attempting"] += len(taken)
+    deltas["attempting"] += len(taken)
     places = json_of([row[1] for row in taken])
     defer(lambda connection: connection.execute(_TAKE, (now_ms + lease_ms, now_ms, places)))
-    for name, count in Counter(each.notice.target for each in claimed).items():
-        state, _, _, paced_ms = standing.get(name, ("closed", "", 0, 0.0))
+    for name, count in Counter(item.notice.target for item in claimed).items():
+        state, _, _, paced_ms = targets.get(name, ("closed", "", 0, 0.0))
         target_limit = allowed.of(name)
         if target_limit.rate_per_s:
             connection.execute(_PACE, (name, now_ms, paced(paced_ms, now_ms, target_limit.rate_per_s, count)))
@@ -193,20 +195,20 @@ def claim(
 
 
 def _most(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
-    most = min(target_limit.most, limit) if state == TargetState.CLOSED else min(target_limit.most, 1)
+    max_count = min(target_limit.most, limit) if state == TargetState.CLOSED else min(target_limit.most, 1)
     if target_limit.rate_per_s:
-        most = min(most, room(paced_ms, now_ms, target_limit.rate_per_s, target_limit.burst))
-    return most
+        max_count = min(max_count, room(paced_ms, now_ms, target_limit.rate_per_s, target_limit.burst))
+    return max_count
 
 
 def _due(
-    connection: sqlite3.Connection, target: str, now_ms: int, most: int
+    connection: sqlite3.Connection, target: str, now_ms: int, max_count: int
 ) -> tuple[list[tuple[Any, ...]], bool]:
-    """Due notices of a destination, and whether some were postponed because an earlier one is still open."""
-    free: list[tuple[Any, ...]] = []
+    """Return a target's due notices, and whether any were postponed behind an earlier open notice."""
+    ready: list[tuple[Any, ...]] = []
     after, wrote = _FROM_START, False
-    while wanted := most - len(free):
-        rows = connection.execute(_DUE, (target, now_ms, *after, wanted)).fetchall()
+    while needed := max_count - len(ready):
+        rows = connection.execute(_DUE, (target, now_ms, *after, needed)).fetchall()
         for row in rows:
             due_ms, place, status = row[:3]
             ordered, _, blocked_until_ms = row[-3:]
@@ -214,14 +216,14 @@ def _due(
                 connection.execute(_PUT_ASIDE, (place,))
                 wrote = True
             elif blocked_until_ms is None:
-                free.append(row[:-1])
+                ready.append(row[:-1])
             elif blocked_until_ms > due_ms:
                 connection.execute(_SET_DUE, (blocked_until_ms, place))
                 wrote = True
-        if len(rows) < wanted:
+        if len(rows) < needed:
             break
         after = rows[-1][:2]
-    return free, wrote
+    return ready, wrote
 
 
 def _behind(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
@@ -229,7 +231,7 @@ def _behind(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
     return bool(connection.execute(_BEHIND, (notice.target, notice.event, notice.seq)).fetchone()[0])
 
 
-def _lose(connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, moved: Moved) -> bool:
+def _lose(connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, deltas: Moved) -> bool:
     """Ends attempts whose lease ran out. The notice may have been sent, so the outcome is unknown
     (`notification/retry.py`)."""
     lost = connection.execute(_LOST, (now_ms,)).fetchall()
@@ -242,35 +244,37 @@ def _lose(connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimit
         else:
             connection.execute(_LOSE, (place,))
     _keep_attempts(connection, rows)
-    moved["attempting"] -= len(lost)
-    moved["unknown"] += len(lost)
+    deltas["attempting"] -= len(lost)
+    deltas["unknown"] += len(lost)
     return bool(lost)
 
 
-def _expire(connection: sqlite3.Connection, now_ms: int, moved: Moved) -> bool:
+def _expire(connection: sqlite3.Connection, now_ms: int, deltas: Moved) -> bool:
     expired = connection.execute(_EXPIRING, (now_ms,)).fetchall()
     for place, status in expired:
         connection.execute(_EXPIRE, (place,))
-        moved[status] -= 1
-        moved["expired"] += 1
+        deltas[status] -= 1
+        deltas["expired"] += 1
     if expired:
         advance_lines(connection, now_ms)
     return bool(expired)
 
 
-def _end_disabled(connection: sqlite3.Connection, target: str, why: str, now_ms: int, moved: Moved) -> bool:
-    """Ends all notices that wait for a disabled destination."""
+def _end_disabled(
+    connection: sqlite3.Connection, target: str, reason: str, now_ms: int, deltas: Moved
+) -> bool:
+    """Mark the notices that wait for a disabled target as dead. Return whether there were any."""
     total = 0
     for status in ("pending", "unknown"):
-        ended = connection.execute(_END_DISABLED, (disabled_detail(why), target, status)).rowcount
-        moved[status] -= ended
-        moved["dead"] += ended
+        ended = connection.execute(_END_DISABLED, (disabled_detail(reason), target, status)).rowcount
+        deltas[status] -= ended
+        deltas["dead"] += ended
         total += ended
     return total > 0
 
 
 def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int]:
-    """Pulls times back that a wrong clock had set; returns how many notices and targets had such times."""
+    """Correct future times set by a wrong clock. Return the numbers of changed notices and targets."""
     targets = connection.execute(_RESTED, (now_ms, round(limits.THROTTLED_MAX_S * 1000))).rowcount
     targets += connection.execute(_PACED, (now_ms,)).rowcount
     conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
@@ -278,30 +282,30 @@ def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int
     return notices, targets
 
 
-def finish(connection: sqlite3.Connection, results: Sequence[Result], moved: Moved, defer: Defer) -> int:
+def finish(connection: sqlite3.Connection, results: Sequence[Result], deltas: Moved, defer: Defer) -> int:
     """Records results whose fence is still current; returns how many there were."""
-    wanted = json_of([result.notice for result in results])
-    standing = {row[0]: row[1:] for row in connection.execute(_STANDING, (wanted,))}
+    ids = json_of([result.notice for result in results])
+    states = {row[0]: row[1:] for row in connection.execute(_STANDING, (ids,))}
     rows: list[tuple[Any, ...]] = []
     attempts: list[tuple[Any, ...]] = []
-    over: list[tuple[int, int]] = []
+    finished: list[tuple[int, int]] = []
     for result in results:
-        place, status, fence, tried, ordered = standing.get(result.notice, (0, "", -1, 0, None))
+        place, status, fence, tried, ordered = states.get(result.notice, (0, "", -1, 0, None))
         if fence != result.fence:
             continue
-        del standing[result.notice]
-        now, at_ms = result.status.value, result.at_ms
-        moved[status] -= 1
-        moved[now] += 1
+        del states[result.notice]
+        new_status, at_ms = result.status.value, result.at_ms
+        deltas[status] -= 1
+        deltas[new_status] += 1
         if result.outcome:
             started_ms = at_ms if result.started_ms is None else result.started_ms
             code = NONE if result.code is None else result.code
             row = (result.outcome, code, result.detail, result.excerpt)
             attempts.append((place, tried, started_ms, at_ms, *row))
         next_ms = NONE if result.next_ms is None else result.next_ms
-        rows.append((place, now, next_ms, result.detail, at_ms, tried - (not result.outcome)))
-        if ordered and now not in ("pending", "attempting", "unknown"):
-            over.append((place, at_ms))
+        rows.append((place, new_status, next_ms, result.detail, at_ms, tried - (not result.outcome)))
+        if ordered and new_status not in ("pending", "attempting", "unknown"):
+            finished.append((place, at_ms))
         if result.bounced:
             connection.execute(_BOUNCED, (result.bounced, at_ms, result.detail, place))
 
@@ -310,11 +314,11 @@ def finish(connection: sqlite3.Connection, results: Sequence[Result], moved: Mov
             connection.execute(statement, values)
         _keep_attempts(connection, attempts)
 
-    if over:  # write now: the search for the next in line below reads it
+    if finished:  # write now: the search for the next in line below reads it
         record(connection)
     elif rows:
         defer(record)
-    for place, at_ms in over:
+    for place, at_ms in finished:
         _advance_line(connection, connection.execute(_LINE_OF, (place,)).fetchone(), at_ms)
     return len(rows)
 
@@ -328,12 +332,12 @@ def _keep_attempts(connection: sqlite3.Connection, rows: Sequence[tuple[Any, ...
 
 
 def advance_lines(connection: sqlite3.Connection, now_ms: int) -> None:
-    """Lets the first notice of each line be sent if it was waiting for an earlier one."""
-    for line in connection.execute(_LINES_PUT_ASIDE).fetchall():
-        _advance_line(connection, line, now_ms)
+    """Make the first notice of each queue due if it was waiting for an earlier one."""
+    for queue in connection.execute(_LINES_PUT_ASIDE).fetchall():
+        _advance_line(connection, queue, now_ms)
 
 
-def _advance_line(connection: sqlite3.Connection, line: tuple[str, str], now_ms: int) -> None:
-    first = connection.execute(_FIRST_IN_LINE, line).fetchone()
+def _advance_line(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
+    first = connection.execute(_FIRST_IN_LINE, queue).fetchone()
     if first is not None and first[1] == "pending" and first[2] is None:
         connection.execute(_SET_DUE, (now_ms, first[0]))

@@ -6,8 +6,9 @@ into a temporary table, and a trigger does the rest: it checks the fence, writes
 and trigger belong to the connection and are not stored in the file.
 
 The last row has the batch's common values as JSON. Each other row holds one decision, one fact, one
-registration and one seat; they are unrelated and share rows only to need fewer of them. `NONE` fills gaps.
+registration and one ticket; they are unrelated and share rows only to need fewer of them. `NONE` fills gaps.
 These values are bound parameters, because extracting them from JSON costs SQLite as much as all the rest.
+The table `seats` holds tickets, and `spots` holds reserved seats.
 
 The table always has a row 0, which the last row of a batch replaces. That is an UPDATE, so a trigger on
 UPDATE fires once, when all rows are there. A trigger on INSERT would fire for each row, and SQLite would copy
@@ -105,13 +106,13 @@ _NULLABLE: Final = frozenset(
 )
 
 
-def _names(letter: str, columns: str) -> list[str]:
-    return [f"{letter}_{column}" for column in columns.split(", ")]
+def _names(prefix: str, columns: str) -> list[str]:
+    return [f"{prefix}_{column}" for column in columns.split(", ")]
 
 
-def _insert(table: str, letter: str, columns: str) -> str:
-    """The INSERT of one table, from its part of each row."""
-    names, values = _names(letter, columns), []
+def _insert(table: str, prefix: str, columns: str) -> str:
+    """Return the INSERT that fills one table from its columns of the batch table."""
+    names, values = _names(prefix, columns), []
     for column, name in zip(columns.split(", "), names, strict=True):
         value = name
         if column in _NULLABLE:
@@ -185,11 +186,11 @@ def statements_of(
     now_ms: int,
     steady_ms: int,
 ) -> list[Statement]:
-    """The statements that commit a batch: usually one; several in one transaction for a very large batch.
+    """Return the statements that commit a batch: usually one, or several for a very large batch.
 
-    `written` has the events as stored; unchanged ones are not written again. `repeats`: the ledger has a
-    first decision of one of these commands. `now_ms` is the ledger's clock, `steady_ms` the one by which
-    holds last. `fault_of` finds contradictions in the batch, but a fenced owner gets `Fenced` first.
+    `written` has the events as stored; unchanged ones are not written again. `repeats` is true if one of
+    these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock that times
+    holds. An inconsistent batch (see `fault_of`) is rejected, but a fenced owner gets `Fenced` first.
     """
     strict = _strict_events(connection, changes, written)
     snapshots = _snapshots(changes)
@@ -199,27 +200,32 @@ def statements_of(
         _registrations(changes, snapshots, strict, steady_ms),
         _seats(changes),
     )
-    most = max(map(len, parts))
-    full = [part + [nothing] * (most - len(part)) for part, nothing in zip(parts, _NOTHING, strict=True)]
-    rows = [(id_, NONE, *d, *f, *r, *s) for id_, (d, f, r, s) in enumerate(zip(*full, strict=True), 1)]
+    row_count = max(map(len, parts))
+    padded = [part + [filler] * (row_count - len(part)) for part, filler in zip(parts, _NOTHING, strict=True)]
+    rows = [
+        (id_, NONE, *decision, *fact, *registration, *ticket)
+        for id_, (decision, fact, registration, ticket) in enumerate(zip(*padded, strict=True), 1)
+    ]
     rows.append((0, _head(changes, written, repeats), *chain.from_iterable(_NOTHING)))
     return rows_statements("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
 
 
-def refusal_of(said: str, changes: Changes) -> PortError:
-    """The error for the message of a trigger's RAISE or of a constraint."""
-    if said == "fenced":
+def refusal_of(message: str, changes: Changes) -> PortError:
+    """Translate the message of a trigger's RAISE or of a constraint to a `PortError`."""
+    if message == "fenced":
         return Fenced(
             f"partition {changes.partition} is not at offset {changes.old_offset} under term "
             f"{tuple(changes.term)}"
         )
     return Rejected(
-        fault_of(changes) if said == "fault" else f"the ledger refuses the batch: {_SAID.get(said, said)}"
+        fault_of(changes)
+        if message == "fault"
+        else f"the ledger refuses the batch: {_SAID.get(message, message)}"
     )
 
 
 def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
-    """The batch's common values as JSON."""
+    """Return the batch's common values as JSON."""
     changed = [row.event for row in changes.events if written.get(row.event.id) is not row.event]
     head = {
         "partition": changes.partition,
@@ -236,14 +242,14 @@ def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
         "events": [_event(changes.partition, event) for event in changed],
         "counters": [(row.event.id, row.next_seat, row.code_uses) for row in changes.events],
         "registrations": len(changes.registrations),
-        "seats": sum([len(each.seats) for each in changes.registrations]),
+        "seats": sum([len(registration.seats) for registration in changes.registrations]),
         "pools_removed": changes.pools_removed,
         "pools": [(pool.event, pool.pool, pool.capacity, pool.taken) for pool in changes.pools],
-        "registered": list({each.event for each in changes.registrations}),
+        "registered": list({registration.event for registration in changes.registrations}),
         "guests": guests_of(changes.registrations),
         "spots": spots_of(changes),
         "repeats": repeats,
-        "again": [each.id for each in changes.registrations if each.version > 1],
+        "again": [registration.id for registration in changes.registrations if registration.version > 1],
     }
     return encode_plain(head).decode()
 
@@ -256,49 +262,52 @@ def _event(partition: int, event: Event) -> tuple[Any, ...]:
 def _decisions(changes: Changes, now_ms: int) -> list[tuple[Any, ...]]:
     return [
         (
-            key_of(each.partition, each.offset),
-            str(each.outcome),
-            each.log_time_ms,
-            each.rules_version,
-            each.command,
-            each.kind,
-            NONE if each.refusal is None else str(each.refusal),
-            each.detail,
-            each.organizer,
-            each.event,
-            each.subject,
-            NONE if each.person is None else each.person,
-            NONE if each.key_id is None else each.key_id,
-            each.fingerprint,
-            each.first_seq,
-            each.facts,
-            NONE if each.own_seq is None else each.own_seq,
-            NONE if each.original is None else each.original,
+            key_of(decision.partition, decision.offset),
+            str(decision.outcome),
+            decision.log_time_ms,
+            decision.rules_version,
+            decision.command,
+            decision.kind,
+            NONE if decision.refusal is None else str(decision.refusal),
+            decision.detail,
+            decision.organizer,
+            decision.event,
+            decision.subject,
+            NONE if decision.person is None else decision.person,
+            NONE if decision.key_id is None else decision.key_id,
+            decision.fingerprint,
+            decision.first_seq,
+            decision.facts,
+            NONE if decision.own_seq is None else decision.own_seq,
+            NONE if decision.original is None else decision.original,
             now_ms,
         )
-        for each in changes.decisions
+        for decision in changes.decisions
     ]
 
 
 def _snapshots(changes: Changes) -> list[bytes]:
-    """The registrations as JSON. They share one buffer: allocating one for each takes as long as encoding."""
+    """Encode the registrations as JSON in one reused buffer, since allocating takes as long as encoding."""
     buffer = bytearray()
     snapshots: list[bytes] = []
-    for each in changes.registrations:
-        encode_plain_into(each, buffer)
+    for registration in changes.registrations:
+        encode_plain_into(registration, buffer)
         snapshots.append(bytes(buffer))
     return snapshots
 
 
 def _facts(changes: Changes, snapshots: Sequence[bytes]) -> list[tuple[Any, ...]]:
-    """The last fact of a registration embeds the same snapshot as its row, so it is encoded only once."""
-    known = {id(each): snapshot for each, snapshot in zip(changes.registrations, snapshots, strict=True)}
+    """Return the fact rows, reusing the encoded snapshot that a registration's last fact embeds."""
+    by_identity = {
+        id(registration): snapshot
+        for registration, snapshot in zip(changes.registrations, snapshots, strict=True)
+    }
     return [
         (
-            key_of(each.partition, each.seq),
-            packed(encode_fact(each, known.get(id(each.fact.registration), b""))),
+            key_of(numbered.partition, numbered.seq),
+            packed(encode_fact(numbered, by_identity.get(id(numbered.fact.registration), b""))),
         )
-        for each in changes.facts
+        for numbered in changes.facts
     ]
 
 
@@ -306,23 +315,23 @@ def _registrations(
     changes: Changes, snapshots: Sequence[bytes], strict: set[str], steady_ms: int
 ) -> list[tuple[Any, ...]]:
     rows: list[tuple[Any, ...]] = []
-    for each, snapshot in zip(changes.registrations, snapshots, strict=True):
-        deadline_ms, ends_ms = each.hold_deadline_ms, NONE
+    for registration, snapshot in zip(changes.registrations, snapshots, strict=True):
+        deadline_ms, ends_ms = registration.hold_deadline_ms, NONE
         if deadline_ms is not None:
-            ends_ms = steady_ms + deadline_ms - each.changed_ms
+            ends_ms = steady_ms + deadline_ms - registration.changed_ms
         rows.append(
             (
-                each.id,
+                registration.id,
                 changes.partition,
-                each.event,
-                each.arrival,
-                str(each.status),
-                each.person,
-                len([1 for ticket in each.seats if ticket.active and ticket.addon is UNSET]),
-                each.hold_number,
+                registration.event,
+                registration.arrival,
+                str(registration.status),
+                registration.person,
+                len([1 for ticket in registration.seats if ticket.active and ticket.addon is UNSET]),
+                registration.hold_number,
                 NONE if deadline_ms is None else deadline_ms,
                 ends_ms,
-                int(each.event in strict),
+                int(registration.event in strict),
                 packed(snapshot),
             )
         )
@@ -332,40 +341,42 @@ def _registrations(
 def _seats(changes: Changes) -> list[tuple[Any, ...]]:
     return [
         (
-            each.event,
+            registration.event,
             ticket.number,
-            each.id,
-            SEAT_STATUSES[each.status]
+            registration.id,
+            SEAT_STATUSES[registration.status]
             if ticket.active and ticket.addon is UNSET
-            else seat_status(each, ticket),
+            else seat_status(registration, ticket),
             ticket.category,
             ticket.price_minor,
             ticket.currency,
             ticket.holder,
             NONE if ticket.checked_in_ms is None else ticket.checked_in_ms,
         )
-        for each in changes.registrations
-        for ticket in each.seats
+        for registration in changes.registrations
+        for ticket in registration.seats
     ]
 
 
 def fault_of(changes: Changes) -> str:
-    """Describes how a batch contradicts itself, or returns "".
+    """Return an error message if the batch is inconsistent, and otherwise "".
 
-    It needs one decision for each offset, facts without a gap, and one first decision for a command. No
-    registration may have a seat number twice.
+    A batch needs one decision per offset, facts without a gap, and one first decision per command. No
+    registration may have a ticket number twice.
     """
     partition = changes.partition
-    offsets = [each.offset if each.partition == partition else -1 for each in changes.decisions]
+    offsets = [decision.offset if decision.partition == partition else -1 for decision in changes.decisions]
     if offsets != list(range(changes.old_offset, changes.new_offset)):
         return (
             f"decisions of partition {changes.partition} are not one for each offset from "
             f"{changes.old_offset} to {changes.new_offset}"
         )
-    seqs = [each.seq if each.partition == partition else -1 for each in changes.facts]
+    seqs = [fact.seq if fact.partition == partition else -1 for fact in changes.facts]
     if seqs != list(range(changes.next_seq - len(seqs), changes.next_seq)):
         return f"facts of partition {changes.partition} do not go on without a gap"
-    commands = [each.command for each in changes.decisions if each.original is None and each.command]
+    commands = [
+        decision.command for decision in changes.decisions if decision.original is None and decision.command
+    ]
     if len(set(commands)) != len(commands):
         return "a command has two first decisions"
     for registration in changes.registrations:
@@ -378,19 +389,21 @@ def fault_of(changes: Changes) -> str:
 def _strict_events(
     connection: sqlite3.Connection, changes: Changes, written: Mapping[str, Event]
 ) -> set[str]:
-    """Events of these registrations that allowed one registration for each e-mail address all the time."""
+    """Return the batch's events that allowed only one registration per e-mail address throughout."""
     specs: dict[str, list[bool]] = {registration.event: [] for registration in changes.registrations}
-    for event_id, found in specs.items():
+    for event_id, flags in specs.items():
         before = written.get(event_id)
         if before is not None:
-            found.append(before.spec.one_per_email)
+            flags.append(before.spec.one_per_email)
             continue
         row = connection.execute("SELECT spec FROM events WHERE id = ?", (event_id,)).fetchone()
         if row is not None:
-            found.append(decode_spec(row[0]).one_per_email)
+            flags.append(decode_spec(row[0]).one_per_email)
     after = [row.event for row in changes.events]
-    after += [each.fact.event_after for each in changes.facts if each.fact.event_after is not None]
+    after += [
+        numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
+    ]
     for event in after:
         if event.id in specs:
             specs[event.id].append(event.spec.one_per_email)
-    return {event_id for event_id, found in specs.items() if found and all(found)}
+    return {event_id for event_id, flags in specs.items() if flags and all(flags)}

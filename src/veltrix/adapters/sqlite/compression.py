@@ -22,7 +22,7 @@ _BRACE: Final = ord("{")
 
 
 class _Codec(threading.local):
-    """One for each thread: compressors cannot be shared."""
+    """A thread-local compressor and decompressor, since these are not thread-safe."""
 
     def __init__(self) -> None:
         self.compress = zstandard.ZstdCompressor(level=_LEVEL, dict_data=_DICTIONARY).compress
@@ -32,11 +32,11 @@ class _Codec(threading.local):
 _codec: Final = _Codec()
 
 
-def packed(written: bytes) -> bytes:
-    """The compressed form of a JSON object."""
-    return _codec.compress(written)
+def packed(data: bytes) -> bytes:
+    """Compress a JSON object."""
+    return _codec.compress(data)
 
 
 def unpacked(cell: bytes) -> bytes:
-    """The JSON object in a cell, compressed or not."""
+    """Return the JSON object in a cell, decompressing it if needed."""
     return cell if cell[0] == _BRACE else _codec.decompress(cell)

@@ -1,6 +1,7 @@
-"""The coordinator of a single process. It grants everything, under terms that grow across restarts.
+"""The coordinator of a single process, which grants it ownership of every resource.
 
-The lock on the data directory makes sure that there is only one process.
+Each grant has a term (a fencing token) that grows across restarts. The lock on the data directory ensures
+that there is only one process.
 """
 
 from __future__ import annotations
@@ -44,11 +45,11 @@ class SqliteCoordinator:
         return self._member
 
     async def acquire(self, resource: str) -> Grant:
-        """Own the resource under a term that is on disk before it is used."""
+        """Wait for ownership of the resource. The grant's term is on disk before this returns."""
         return await self.acquire_any([resource])
 
     async def acquire_any(self, resources: Sequence[str]) -> Grant:
-        resource = next((each for each in resources if each not in self._taken), None)
+        resource = next((name for name in resources if name not in self._taken), None)
         if resource is None:
             resource = await self._wait(resources)
         self._taken.add(resource)
@@ -63,25 +64,25 @@ class SqliteCoordinator:
 
     async def _wait(self, resources: Sequence[str]) -> str:
         """Wait in line until one of the resources belongs to this caller."""
-        turn: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        place = (resources, turn)
-        self._line.append(place)
+        future: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        waiter = (resources, future)
+        self._line.append(waiter)
         try:
-            return await turn
+            return await future
         except asyncio.CancelledError:
-            if turn.done() and not turn.cancelled():
-                self._free(turn.result())
+            if future.done() and not future.cancelled():
+                self._free(future.result())
             raise
         finally:
-            self._line.remove(place)
+            self._line.remove(waiter)
 
     def _free(self, resource: str) -> None:
         """Pass the resource to the first waiting caller."""
         self._taken.discard(resource)
-        for resources, turn in self._line:
-            if resource in resources and not turn.done():
+        for resources, future in self._line:
+            if resource in resources and not future.done():
                 self._taken.add(resource)
-                turn.set_result(resource)
+                future.set_result(resource)
                 return
 
     async def release(self, grant: Grant) -> None:
@@ -103,7 +104,7 @@ class SqliteCoordinator:
                 self._writer.rollback()
 
     async def rules_known(self) -> int:
-        """This process is the only one, so its own version counts."""
+        """Return this release's newest rules version, since there are no other processes."""
         return NEWEST_RULES
 
     async def close(self) -> None:

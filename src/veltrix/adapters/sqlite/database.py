@@ -45,9 +45,9 @@ def check_version() -> None:
 
 
 def check_space(directory: Path, needed_bytes: int) -> None:
-    """Raise `Unavailable` if the disk has no room for so many bytes, or for another file.
+    """Raise `Unavailable` if the disk has no room for `needed_bytes`, or for another file.
 
-    SQLite maps the `-shm` file into memory. Where the disk has no room for it, SQLite speaks of an I/O error,
+    SQLite maps the `-shm` file into memory. Where the disk has no room for it, SQLite reports an I/O error,
     or the process dies with SIGBUS and without a message.
     """
     try:
@@ -116,7 +116,7 @@ class Database:
             connection.close()
 
     def connect(self) -> sqlite3.Connection:
-        """A connection in autocommit mode. Only one thread may use it at a time."""
+        """Open a connection in autocommit mode. Only one thread may use it at a time."""
         mode = "ro" if self.read_only else "rwc"
         if self.read_only and not os.access(self.path.parent, os.W_OK) and not self._wal.exists():
             mode = "ro&immutable=1"  # SQLite can put no files beside it
@@ -169,21 +169,21 @@ class Database:
                 f"{self.path} has schema version {version} of a Veltrix {self.kind.name}, this program reads "
                 f"{self.kind.version}; run the version of Veltrix that wrote it, or restore an older backup"
             )
-        wanted = layout(self.kind.schema)
+        expected = layout(self.kind.schema)
         if self.read_only:
-            self._stand_ins = stand_ins(connection, wanted, self.kind.replaced)
-        elif version != self.kind.version or missing(connection, wanted):
-            self._upgrade(connection, wanted)
+            self._stand_ins = stand_ins(connection, expected, self.kind.replaced)
+        elif version != self.kind.version or missing(connection, expected):
+            self._upgrade(connection, expected)
 
-    def _upgrade(self, connection: sqlite3.Connection, wanted: Layout) -> None:
+    def _upgrade(self, connection: sqlite3.Connection, expected: Layout) -> None:
         connection.execute("PRAGMA cache_spill = ON")  # a new index may be larger than the memory
         connection.execute("PRAGMA temp_store = FILE")
         connection.execute("BEGIN IMMEDIATE")
-        # Again, because another process may have upgraded it.
+        # Read the version again under the lock, because another process may have upgraded the file.
         (version,) = connection.execute("PRAGMA user_version").fetchone()
         if version != self.kind.version:
             _log.warning("upgrading %s: a large one takes some seconds", self.path)
-        for statement in missing(connection, wanted):
+        for statement in missing(connection, expected):
             connection.execute(statement)
         for older in range(version, self.kind.version):
             for statement in self.kind.upgrades[older]:
@@ -218,7 +218,7 @@ class _Empty(Unavailable):
 
 
 def rows_of(path: Path, kind: Kind, table: str, query: str) -> list[tuple[Any, ...]]:
-    """Read a file that may be missing, be empty, or lack the table; then there are no rows."""
+    """Run a query on a file. Return no rows if the file is missing or empty, or lacks the table."""
     if not path.is_file():
         return []
     try:
@@ -234,7 +234,7 @@ def rows_of(path: Path, kind: Kind, table: str, query: str) -> list[tuple[Any, .
 
 
 def connect_existing(path: Path) -> sqlite3.Connection:
-    """A plain connection in autocommit mode, for maintenance beside the file's store."""
+    """Open a plain autocommit connection, for maintenance alongside the file's store."""
     connection = sqlite3.connect(
         f"{path.absolute().as_uri()}?mode=rw",
         uri=True,
@@ -247,7 +247,7 @@ def connect_existing(path: Path) -> sqlite3.Connection:
 
 
 def single_row(path: Path, table: str) -> tuple[Any, ...] | None:
-    """The only row of a table; None if it, the table or the file is missing."""
+    """Return the only row of a table, or None if the row, the table or the file is missing."""
     if not path.is_file():
         return None
     try:

@@ -1,4 +1,4 @@
-"""Delivery status for operators, and admin actions on notices."""
+"""Queries and admin actions on notices (mails and webhooks) in SQLite. `place` is a notice's row number."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ from veltrix.ports.notification.notices import (
 from veltrix.ports.system import Clock
 
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
-"""The condition of an index, which is only used for queries that have the same text."""
+"""The predicate of a partial index, which a query must repeat literally to use that index."""
 _SCANNED_ROWS: Final = 20_000
 """Rows that a search reads before it lets other tasks run."""
 _DELIVERY: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
@@ -111,25 +111,25 @@ class SqliteDeliveries(FileStore):
         self._holds: dict[int, int] = dict(self._writer.connection.execute("SELECT * FROM holds"))
 
     async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
-        """Matching notices, newest first. Reads a few thousand rows at a time."""
+        """Return matching notices, newest first. The scan runs in chunks, so that other tasks can run."""
         condition, values = _condition(wanted)
-        found: list[Delivery] = []
+        deliveries: list[Delivery] = []
         async with self._snapshots.scan() as connection:
             if before is None:
                 row = connection.execute("SELECT coalesce(max(place), 0) + 1 FROM notices").fetchone()
                 before = int(row[0])
-            direct = bool(wanted.ids or wanted.registration or _only_failed(wanted))
-            while before > 1 and len(found) < limit:
-                down_to = 1 if direct else max(1, before - _SCANNED_ROWS)
+            is_indexed = bool(wanted.ids or wanted.registration or _only_failed(wanted))
+            while before > 1 and len(deliveries) < limit:
+                down_to = 1 if is_indexed else max(1, before - _SCANNED_ROWS)
                 rows = connection.execute(
                     f"SELECT {_DELIVERY} FROM notices WHERE place < ? AND place >= ? AND {condition} "
                     "ORDER BY place DESC LIMIT ?",
-                    (before, down_to, *values, limit - len(found)),
+                    (before, down_to, *values, limit - len(deliveries)),
                 )
-                found += [_delivery(row) for row in rows.fetchall()]
+                deliveries += [_delivery(row) for row in rows.fetchall()]
                 before = down_to
                 await asyncio.sleep(0)
-        return found
+        return deliveries
 
     async def attempts(self, notice: str) -> list[AttemptRow]:
         with self._snapshots.now() as connection:
@@ -163,8 +163,8 @@ class SqliteDeliveries(FileStore):
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
         # The partition is part of the text, so that the index of messages is used.
-        those = f"partition = {partition:d} AND seq = ?"
-        query = f"SELECT status, count(*) FROM notices WHERE {those} GROUP BY status"
+        condition = f"partition = {partition:d} AND seq = ?"
+        query = f"SELECT status, count(*) FROM notices WHERE {condition} GROUP BY status"
         with self._snapshots.now() as connection:
             rows = connection.execute(query, (seq,))
             return {NoticeStatus(status): count for status, count in rows}
@@ -191,24 +191,24 @@ class SqliteDeliveries(FileStore):
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
-        moved: Moved = Counter()
+        deltas: Moved = Counter()
         place = 0
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            standing = Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
-            if standing != at or action.seq != at.seq + 1:
-                raise Fenced(f"admin actions are carried out up to {standing}, not {at}")
-            self._add(notices, moved, at_once=True)
+            current = Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
+            if current != at or action.seq != at.seq + 1:
+                raise Fenced(f"admin actions are carried out up to {current}, not {at}")
+            self._add(notices, deltas, at_once=True)
             if action.kind in _PAGED:
-                place = _page(connection, action, at.place, now_ms, moved)
+                place = _page(connection, action, at.place, now_ms, deltas)
             elif action.kind is AdminActionKind.ENABLE:
                 _enable(connection, action.target, now_ms)
             elif action.kind is AdminActionKind.UNBOUNCE:
                 query = "DELETE FROM bounces WHERE organizer = ? AND address = ?"
-                connection.executemany(query, [(action.organizer, each) for each in action.addresses])
+                connection.executemany(query, [(action.organizer, address) for address in action.addresses])
             progress = Progress(at.seq, place) if place else Progress(action.seq)
             connection.execute("UPDATE progress SET seq = ?, place = ?", (progress.seq, progress.place))
-        self._count(counts, moved)
+        self._count(counts, deltas)
         return progress
 
     async def rewind(self, at: Progress, seq: int) -> bool:
@@ -264,10 +264,8 @@ class SqliteDeliveries(FileStore):
 
     async def change_target(self, target: Target) -> bool:
         async with self._writer.transaction() as connection:
-            known = connection.execute(
-                "SELECT version FROM targets WHERE name = ?", (target.name,)
-            ).fetchone()
-            if (0 if known is None else known[0]) != target.version:
+            row = connection.execute("SELECT version FROM targets WHERE name = ?", (target.name,)).fetchone()
+            if (0 if row is None else row[0]) != target.version:
                 return False
             connection.execute(_PUT_TARGET, _target_row(target))
         return True
@@ -275,10 +273,10 @@ class SqliteDeliveries(FileStore):
     def _add(self, notices: Sequence[Notice], moved: Moved, *, at_once: bool = False) -> None:
         raise NotImplementedError
 
-    def _count(self, counts: Counter[str] | None, moved: Moved) -> None:
+    def _count(self, counts: Counter[str] | None, deltas: Moved) -> None:
         """Restore the cached counts after a successful commit; after a failed one they are counted again."""
         if counts is not None:
-            counts.update(moved)
+            counts.update(deltas)
             self._counts = counts
 
 
@@ -287,7 +285,7 @@ def _only_failed(wanted: Wanted) -> bool:
 
 
 def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
-    """The filter as an SQL condition and its values."""
+    """Convert the filter to an SQL condition and its values."""
     parts: list[tuple[str, Any]] = []
     for column in ("organizer", "event", "registration", "kind"):
         value = getattr(wanted, column)
@@ -313,8 +311,8 @@ def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
     return condition, [value for _, value in parts]
 
 
-def _page(connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, moved: Moved) -> int:
-    """Applies an action to the next notices; returns the place of the last one, 0 when there are no more."""
+def _page(connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, deltas: Moved) -> int:
+    """Apply an action to the next page of notices. Return the position to resume after, or 0 when done."""
     wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
     if action.kind is AdminActionKind.REPLAY:
         wanted = replace(
@@ -335,15 +333,15 @@ def _page(connection: sqlite3.Connection, action: AdminAction, after: int, now_m
     for place, status, ordered in page:
         if action.kind is AdminActionKind.REPLAY:
             connection.execute(_REPLAY, (now_ms, place))
-            now = "pending"
+            new_status = "pending"
         elif action.kind is AdminActionKind.RELEASE:
             connection.execute(_RELEASE, (now_ms, place))
-            now = "unknown" if ordered is None else "pending"
+            new_status = "unknown" if ordered is None else "pending"
         else:
             connection.execute(_DROP, (f"dropped by order {action.seq}", place))
-            now = "suppressed"
-        moved[status] -= 1
-        moved[now] += 1
+            new_status = "suppressed"
+        deltas[status] -= 1
+        deltas[new_status] += 1
     if action.kind is AdminActionKind.DROP:
         advance_lines(connection, now_ms)
     return page[-1][0] if len(rows) > len(page) else 0
@@ -357,8 +355,8 @@ def _enable(connection: sqlite3.Connection, name: str, now_ms: int) -> None:
 
 def _delivery(row: tuple[Any, ...]) -> Delivery:
     place, status, attempts, detail, due_ms, tried_ms, planned_ms, *fields = row
-    standing = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
-    return Delivery(place, notice_of(fields), *standing)
+    current = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
+    return Delivery(place, notice_of(fields), *current)
 
 
 def _target(row: tuple[Any, ...]) -> Target:
