@@ -1,7 +1,8 @@
-"""Finds the registrations of an order, and the number that each of their seats has on its invoice.
+"""Finds the registrations of an order, and the number that each of their tickets has on the invoice.
 
-They form trees: a purchase has one registration for each occurrence, and ticket transfers and rebookings hand
-seats over to further ones. The trees are read from the ledger, so the result never lags like the journal's.
+The registrations form trees: a purchase has one root per occurrence, and ticket transfers and rebookings move
+tickets (`registration.seats`) to child registrations. The trees are read from the ledger, because the journal
+may lag.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookingStage, booking_records
 
 _REBOOKED: Final = OTHER_DATES * 1_024
-"""Seats that are added after a rebooking are numbered from here, beyond the occurrences of any booking."""
+"""The first number for tickets added after a rebooking. It is above the numbers used by any booking."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A registration of an order. `numbers` has each seat's number on the invoice."""
+    """A registration of an order. `numbers` maps each ticket's number to its number on the invoice."""
 
     registration: Registration
     entry: CachedEvent
@@ -37,10 +38,10 @@ class Part:
 
 
 class OrderParts(NamedTuple):
-    """The billing registration, and the others that its invoice covers.
+    """The billing registration, which stores the invoice, and the others that the invoice covers.
 
-    `is_booking`: the order began with several occurrences. `is_incomplete`: seats are on their way to a
-    registration, so the charges are not those of the whole order.
+    `is_booking` means that the order began with several occurrences. `is_incomplete` means that a
+    registration is still being created, so some of the order's charges are missing.
     """
 
     billing: Part
@@ -52,7 +53,7 @@ class OrderParts(NamedTuple):
 
 
 class _Node(NamedTuple):
-    """`tree` is the index of its root. `inherited` leads from its seats to those of its `parent`."""
+    """A registration in tree number `tree`. `inherited` maps its ticket numbers to those in `parent`."""
 
     registration: Registration
     tree: int
@@ -72,7 +73,7 @@ class OrderFinder:
         return await self._queries.registration(first) if first else None
 
     async def parts(self, registration: Registration, order: str) -> OrderParts:
-        """The parts of an order, starting from any of its registrations."""
+        """Return the parts of an order, starting from any of its registrations."""
         roots = await self._roots(registration, order)
         nodes = [_Node(root, index, None, {}) for index, root in enumerate(roots) if root is not None]
         is_complete = await self._add_descendants(nodes) and None not in roots
@@ -87,7 +88,7 @@ class OrderFinder:
         return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete, is_requested)
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
-        """The registrations of the purchase; None for an occurrence that may still be decided."""
+        """Return the registrations of the original purchase, with None for each undecided occurrence."""
         root = registration
         for _ in range(limits.ORDER_REGISTRATIONS_MAX):
             origin = "" if root.account is UNSET else root.account.origin
@@ -111,13 +112,13 @@ class OrderFinder:
         return roots if any(roots) else [root, *roots]
 
     async def _add_descendants(self, nodes: list[_Node]) -> bool:
-        """Add the registrations that seats were handed over to. Returns whether all have arrived."""
+        """Append the registrations that tickets were moved to, and return whether all of them exist yet."""
         for parent, index, *_ in nodes:
             if len(nodes) > limits.ORDER_REGISTRATIONS_MAX:
                 return False
-            for child_id, seats in _transfers(parent):
+            for child_id, transferred in _transfers(parent):
                 if (child := await self._queries.registration(child_id)) is not None:
-                    nodes.append(_Node(child, index, parent, _paired(child.seats, seats)))
+                    nodes.append(_Node(child, index, parent, _paired(child.seats, transferred)))
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
             child = await self._queries.registration(parent.account.rebooked.to)
@@ -129,11 +130,11 @@ class OrderFinder:
 
 
 def _transfers(registration: Registration) -> Iterator[tuple[str, list[Ticket]]]:
-    """The registration that each transferred ticket became, with that ticket and its add-ons."""
+    """Yield the id of each registration created by a transfer, with the ticket and its add-ons."""
     transferred = [ticket for ticket in registration.seats if ticket.passed_on is True]
     for ticket in transferred:
         if ticket.addon is UNSET:
-            addons = [seat for seat in transferred if seat.addon and seat.addon.ticket == ticket.number]
+            addons = [item for item in transferred if item.addon and item.addon.ticket == ticket.number]
             yield received_id(registration.id, ticket.number), [ticket, *addons]
 
 
@@ -144,36 +145,42 @@ def _paired(tickets: Sequence[Ticket], origins: Sequence[Ticket]) -> dict[int, i
 def _billing(
     registrations: Sequence[Registration], start: Registration, order: str
 ) -> tuple[Registration, list[Registration]]:
-    """The billing registration, and the others that it covers.
+    """Return the billing registration, and the others that its invoice covers.
 
-    Old rules could give an occurrence of a booking an invoice of its own, which then covers only that.
+    Under old rules, an occurrence of a booking could get a separate invoice that covers only that occurrence.
     """
     invoiced = [candidate for candidate in registrations if invoices_of(candidate, order)]
     for separate in invoiced[1:]:
         if separate.id == start.id:
             return separate, []
-    wishing = [candidate for candidate in registrations if wished_order(candidate) == order]
-    held = [candidate for candidate in registrations if order_of(candidate) == order]
-    billing = (invoiced or wishing or held or registrations)[0]
+    requesting = [candidate for candidate in registrations if wished_order(candidate) == order]
+    in_order = [candidate for candidate in registrations if order_of(candidate) == order]
+    billing = (invoiced or requesting or in_order or registrations)[0]
     return billing, [other for other in registrations if other is not billing and other not in invoiced]
 
 
 def _numbers(nodes: Sequence[_Node], billing: Registration, order: str) -> dict[str, dict[int, int]]:
-    """Seats keep their numbers when they are handed over, because attendees' names are stored by number."""
+    """Return each ticket's number on the invoice, by registration id and ticket number.
+
+    A moved ticket keeps its number, because attendees' names are stored by number.
+    """
     invoice = open_invoice(billing, order)
     old_lines = () if invoice is None else other_lines(invoice, billing)
-    is_before_9 = any(not line.event and line.seats[0] < OTHER_DATES for line in old_lines)
-    apart, shift = OTHER_DATES_BEFORE_9 if is_before_9 else OTHER_DATES, billing is not nodes[0].registration
+    is_before_rules_9 = any(not line.event and line.seats[0] < OTHER_DATES for line in old_lines)
+    spacing, shift = (
+        OTHER_DATES_BEFORE_9 if is_before_rules_9 else OTHER_DATES,
+        billing is not nodes[0].registration,
+    )
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
     for registration, index, parent, inherited in nodes:
-        offset, kept = (index + shift) * apart, {}
+        offset, inherited_numbers = (index + shift) * spacing, {}
         if registration is billing:
             offset = 0
         elif parent is not None:
             offset = offsets[parent.id] + (0 if parent.event == registration.event else _REBOOKED)
-            kept = {seat: numbers[parent.id][origin] for seat, origin in inherited.items()}
+            inherited_numbers = {number: numbers[parent.id][origin] for number, origin in inherited.items()}
         offsets[registration.id] = offset
         numbers[registration.id] = {
             ticket.number: offset + ticket.number for ticket in registration.seats
-        } | kept
+        } | inherited_numbers
     return numbers

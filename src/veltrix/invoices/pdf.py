@@ -25,7 +25,7 @@ _UNDISPLAYED: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
 _ESCAPED: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
 _TRIES: Final = 20
 _RARE: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
-"""What the fonts that come with Typst may lack: all but European letters, punctuation and currencies."""
+"""Characters that Typst's fonts may lack: all but European letters, punctuation and currency signs."""
 _WHEN_IDLE: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
 _METADATA: Final = re.compile(
     rb"(\d+) 0 obj\s*<</Length \d+/Type/Metadata/Subtype/XML>>\s*stream\r?\n(.*?)\r?\nendstream", re.DOTALL
@@ -43,7 +43,7 @@ _PROPERTIES: Final = {
 
 
 class _Embedding(NamedTuple):
-    """The values of `_PROPERTIES`."""
+    """The metadata of the embedded XML invoice, in the order of `_PROPERTIES`."""
 
     file_name: str
     document_type: str
@@ -56,7 +56,7 @@ _XRECHNUNG: Final = _Embedding("xrechnung.xml", "INVOICE", "3.0", "XRECHNUNG")
 
 
 class InvoiceRenderInput(msgspec.Struct):
-    """An invoice to draw: what the template shows, its date, its electronic form if any, and its look."""
+    """An invoice to render: its template data, date, electronic form (`xml`) and branding (`look`)."""
 
     data: dict[str, Any]
     date: str
@@ -66,65 +66,74 @@ class InvoiceRenderInput(msgspec.Struct):
 
 
 Looks = Mapping[InvoiceBranding | None, dict[str, Any]]
-"""What the template shows for each look. Many invoices share one, and a logo is long."""
+"""The template data of each branding. It is shared between invoices because logos are large."""
 
 
 class _Order(msgspec.Struct):
-    """Invoices of one organizer, and their `Looks`."""
+    """The input of the rendering process: one organizer's branding data and invoices."""
 
     looks: list[tuple[InvoiceBranding | None, dict[str, Any]]]
     drawings: list[InvoiceRenderInput]
 
 
 async def draw(
-    isolation: Isolation, looks: Looks, drawings: Sequence[InvoiceRenderInput], *, background: bool = False
+    isolation: Isolation,
+    brandings: Looks,
+    invoices: Sequence[InvoiceRenderInput],
+    *,
+    background: bool = False,
 ) -> list[bytes]:
-    """The PDF of each invoice. In the `background`, everything else comes first. Raises `Problem`."""
+    """Return the PDF of each invoice. `background` renders at low priority. Raises `Problem`."""
 
     async def content() -> AsyncIterator[bytes]:
-        yield msgspec.json.encode(_Order(list(looks.items()), list(drawings)))
+        yield msgspec.json.encode(_Order(list(brandings.items()), list(invoices)))
 
     try:
         with await isolation.run(
             write_invoices, content(), _WHEN_IDLE if background else PDF_LIMITS
-        ) as written:
-            sizes = msgspec.json.decode(written.readline(), type=list[int])
-            return [written.read(size) for size in sizes]
+        ) as output:
+            sizes = msgspec.json.decode(output.readline(), type=list[int])
+            return [output.read(size) for size in sizes]
     except TaskFailed:
         raise Problem("unavailable") from None
 
 
 def write_invoices(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
-    """Read an `_Order`, and write the sizes of its PDFs and then these. The task of the separate process."""
-    order = msgspec.json.decode(source.read(), type=_Order)
+    """Read a `_RenderRequest`, and write a line with the PDF sizes followed by the PDFs.
+
+    Runs in the separate process.
+    """
+    request = msgspec.json.decode(source.read(), type=_Order)
     compiler, source_text = typst_compiler(), template()
-    looks = dict(order.looks)
-    drawn = [draw_one(compiler, source_text, looks[each.look], each) for each in order.drawings]
-    target.write(msgspec.json.encode([len(each) for each in drawn]) + b"\n")
-    target.writelines(drawn)
+    brandings = dict(request.looks)
+    pdfs = [draw_one(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.drawings]
+    target.write(msgspec.json.encode([len(pdf) for pdf in pdfs]) + b"\n")
+    target.writelines(pdfs)
 
 
 def template() -> bytes:
-    """The source of all invoices."""
+    """Return the Typst source of the invoice template."""
     common = files("veltrix.printing") / "templates" / "common.typ"
-    own = files("veltrix.invoices") / "templates" / "invoice.typ"
-    return common.read_bytes() + own.read_bytes()
+    invoice = files("veltrix.invoices") / "templates" / "invoice.typ"
+    return common.read_bytes() + invoice.read_bytes()
 
 
-def draw_one(compiler: Any, source: bytes, shared: dict[str, Any], drawing: InvoiceRenderInput) -> bytes:
-    """One PDF. PDF/A refuses text that no font can show, so the invoice lacks that. The electronic one has
-    it."""
-    day = datetime.fromisoformat(drawing.date).replace(tzinfo=UTC)
+def draw_one(compiler: Any, source: bytes, branding: dict[str, Any], invoice: InvoiceRenderInput) -> bytes:
+    """Render one invoice.
+
+    PDF/A forbids characters that no font can show, so these are replaced. The embedded XML keeps them.
+    """
+    day = datetime.fromisoformat(invoice.date).replace(tzinfo=UTC)
     date = {"date": [day.year, day.month, day.day]}
-    own = without_emoji(msgspec.json.encode(drawing.data | date).decode())
-    data = f"{msgspec.json.encode(shared).decode()[:-1]},{own[1:]}"  # a logo is long
-    embedding = _XRECHNUNG if drawing.profile is Profile.XRECHNUNG else _FACTUR_X
+    invoice_json = without_emoji(msgspec.json.encode(invoice.data | date).decode())
+    data = f"{msgspec.json.encode(branding).decode()[:-1]},{invoice_json[1:]}"  # logos are large
+    embedding = _XRECHNUNG if invoice.profile is Profile.XRECHNUNG else _FACTUR_X
 
     def typeset(data: str) -> bytes:
         written = compiler.compile(
             input=source,
             format="pdf",
-            sys_inputs={"data": data, "xml": drawing.xml, "xml_name": embedding.file_name},
+            sys_inputs={"data": data, "xml": invoice.xml, "xml_name": embedding.file_name},
             pdf_standards=["a-3b"],
             timestamp=round(day.timestamp()),
         )
@@ -135,36 +144,38 @@ def draw_one(compiler: Any, source: bytes, shared: dict[str, Any], drawing: Invo
         try:
             pdf = typeset(data)
             break
-        except RuntimeError as error:  # Typst's own are of this kind
+        except RuntimeError as error:  # the base class of Typst's errors
             missing = _undisplayed(getattr(error, "diagnostic", ""))
             if not missing:
                 raise
             data = data.translate(missing)
-    else:  # it names only some at a time
-        pdf = typeset(_RARE.sub(lambda each: _instead(each[0]), data))
-    return _with_metadata(pdf, embedding) if drawing.xml else pdf
+    else:  # Typst reports only some missing characters per attempt
+        pdf = typeset(_RARE.sub(lambda match: _instead(match[0]), data))
+    return _with_metadata(pdf, embedding) if invoice.xml else pdf
 
 
 def _undisplayed(diagnostic: str) -> dict[int, str]:
-    """What to write instead of the characters that Typst has no font for."""
-    found = "".join(_UNDISPLAYED.findall(diagnostic))
-    texts = _ESCAPED.sub(lambda each: chr(int(each[1], 16)), found)
-    return {ord(each): _instead(each) for each in texts if not each.isascii()}
+    """Return a translation table for the characters that Typst has no font for."""
+    escaped = "".join(_UNDISPLAYED.findall(diagnostic))
+    texts = _ESCAPED.sub(lambda match: chr(int(match[1], 16)), escaped)
+    return {ord(character): _instead(character) for character in texts if not character.isascii()}
 
 
 def _instead(character: str) -> str:
-    """A question mark for a letter or a digit. An emoji is left out."""
+    """Return a question mark for a letter or digit, and "" for anything else, such as an emoji."""
     return "?" if unicodedata.category(character)[0] in "LN" else ""
 
 
 def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
-    """The PDF with the metadata that says where its electronic invoice is. Typst cannot write it.
+    """Add the metadata that points to the embedded XML invoice, which Typst cannot write.
 
-    It is added as PDF files are changed: the new object follows the old end, with a table of its own.
+    This is an incremental PDF update: the new object is appended with its own cross-reference table.
     """
-    found, start, trailer = _METADATA.search(pdf), _START.search(pdf), _TRAILER.search(pdf)
-    assert found and start and trailer and _SCHEMAS in found[2], "Typst writes plain metadata and one table"
-    described = "".join(
+    old_object, start, trailer = _METADATA.search(pdf), _START.search(pdf), _TRAILER.search(pdf)
+    assert old_object and start and trailer and _SCHEMAS in old_object[2], (
+        "Typst writes plain metadata and one table"
+    )
+    values = "".join(
         f"<fx:{name}>{value}</fx:{name}>" for name, value in zip(_PROPERTIES, embedding, strict=True)
     )
     properties = "".join(
@@ -182,12 +193,14 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
         f"<pdfaSchema:prefix>fx</pdfaSchema:prefix><pdfaSchema:property><rdf:Seq>{properties}</rdf:Seq>"
         "</pdfaSchema:property></rdf:li>"
     )
-    own = f'<rdf:Description rdf:about="" xmlns:fx="{_NAMESPACE}">{described}</rdf:Description></rdf:RDF>'
-    metadata = found[2].replace(_SCHEMAS, _SCHEMAS + schema.encode(), 1)
-    metadata = metadata.replace(b"</rdf:RDF>", own.encode(), 1)
-    head = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (found[1], len(metadata))
-    begin = pdf if pdf.endswith(b"\n") else pdf + b"\n"
-    changed = begin + head + metadata + b"\nendstream\nendobj\n"
-    table = b"xref\n%s 1\n%010d 00000 n\r\n" % (found[1], len(begin))
+    description = (
+        f'<rdf:Description rdf:about="" xmlns:fx="{_NAMESPACE}">{values}</rdf:Description></rdf:RDF>'
+    )
+    metadata = old_object[2].replace(_SCHEMAS, _SCHEMAS + schema.encode(), 1)
+    metadata = metadata.replace(b"</rdf:RDF>", description.encode(), 1)
+    head = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (old_object[1], len(metadata))
+    original = pdf if pdf.endswith(b"\n") else pdf + b"\n"
+    changed = original + head + metadata + b"\nendstream\nendobj\n"
+    table = b"xref\n%s 1\n%010d 00000 n\r\n" % (old_object[1], len(original))
     end = b"trailer\n<<%s/Prev %s>>\nstartxref\n%d\n%%%%EOF\n" % (trailer[1], start[1], len(changed))
     return changed + table + end

@@ -1,5 +1,8 @@
-"""Exports a person's invoices, and names them in an erasure: they have keys of their own, and are retained by
-law."""
+"""Includes invoices in the export and erasure of personal data.
+
+Issued invoices must be retained by law, so they have their own encryption keys and an erasure only lists
+them.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +25,12 @@ class InvoiceData(PersonalDataStore):
         self._invoices = invoices
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """The invoices issued while the person was the contact. They stay theirs after a ticket transfer."""
+        """Export the invoices issued while the person was the contact, even after a ticket transfer."""
         for presence in subject.presences:
-            kept, versions = export.of_event(presence.entry.event.id), presence.versions()
+            event_export, versions = export.of_event(presence.entry.event.id), presence.versions()
             for registration in presence.registrations:
                 if holders := {version.holder for version in versions if version.id == registration.id}:
-                    kept.invoices += await self._invoices.of_person(registration, holders)
+                    event_export.invoices += await self._invoices.of_person(registration, holders)
 
     async def erase(self, subject: DataSubject) -> None:
         """Delete the person's own billing addresses for invoices that were never issued."""

@@ -15,9 +15,9 @@ from veltrix.invoices.content import InvoiceParty, Profile
 
 _EMAIL: Final = re.compile(r"[^@\s]+@([^@.\s]+\.)+[^@.\s]+")
 _SIREN_OR_SIRET: Final = re.compile(r"(?<![0-9W])((?:[0-9][\s.]?){8}[0-9])(?:(?:[\s.]?[0-9]){5})?(?![0-9])")
-"""Nine digits after a W are the number of an association in another register."""
+"""A French company number. Nine digits after a W are an association's number from another register."""
 _FRENCH_VAT_ID: Final = re.compile(r"FR..(?!000)([0-9]{9})")
-"""It ends with the SIREN, except in Monaco."""
+"""A French VAT ID, which ends with the SIREN except in Monaco."""
 FRENCH_VAT_PERCENTS: Final = frozenset(
     {0, 0.9, 1.05, 1.75, 2.1, 5.5, 7, 8.5, 9.2, 9.6, 10, 13, 19.6, 20, 20.6}
 )
@@ -33,7 +33,7 @@ def choose_profile(seller: InvoiceParty, buyer: InvoiceParty) -> Profile | None:
 
 
 def missing_for(profile: Profile, seller: InvoiceParty) -> list[str]:
-    """The names of the details that the seller has yet to enter."""
+    """Return the names of the seller details that the profile requires and that are missing."""
     email = seller.email.strip() if _EMAIL.fullmatch(seller.email.strip()) else ""
     needed = (
         {"siren": siren_of(seller), "email": email}
@@ -49,8 +49,10 @@ def missing_for(profile: Profile, seller: InvoiceParty) -> list[str]:
 
 
 def siren_of(party: InvoiceParty) -> str:
-    """The French company number, from a text such as "RCS Paris 123 456 782", a SIRET or the VAT ID; or
-    empty."""
+    """Return the French company number (SIREN), or "" if there is none.
+
+    It is taken from a text such as "RCS Paris 123 456 782", a SIRET or the VAT ID.
+    """
     candidates = [
         *_SIREN_OR_SIRET.findall(f"{party.registration}, {party.tax_number}"),
         *_FRENCH_VAT_ID.findall("".join(party.vat_id.split()).upper()),

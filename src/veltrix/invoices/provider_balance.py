@@ -1,7 +1,7 @@
-"""Leads from the providers' opening balance of a month to their closing balance.
+"""Reconciles a month's opening and closing balances at the payment providers.
 
-Both balances, fees and payouts are the providers' figures. Payments, refunds and chargebacks are those of the
-orders. Each known reason why these two sources disagree has a line, and the rest is shown as a difference.
+Balances, fees and payouts come from the providers. Payments, refunds and chargebacks come from the orders.
+Each known cause of a mismatch gets its own line, and the remainder is shown as a difference.
 """
 
 from __future__ import annotations
@@ -24,8 +24,11 @@ _SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARG
 
 
 class ProviderBalance:
-    """The balances cover only accounts that have shown their `statements`. `rows` are the month's, and
-    `closings` the closing balances by account and currency."""
+    """The reconciliation of one month.
+
+    `statements` says for each account whether its statement was read; the balances cover only those accounts.
+    `rows` are the month's provider rows, and `closings` the closing balances by account and currency.
+    """
 
     def __init__(
         self, month: str, statements: dict[str, bool], cash: Iterable[CashLine], is_itemized: bool
@@ -42,27 +45,27 @@ class ProviderBalance:
         self._sums = defaultdict[str, Counter[str]](Counter)
 
     def add_row(self, row: ProviderRow, month: str) -> None:
-        movement, is_read = row.movement, self.statements.get(row.account_id)
+        movement, has_statement = row.movement, self.statements.get(row.account_id)
         if movement.payment in self._sold_in and (movement.amount_minor or movement.detour is Detour.BYPASS):
             self._evidence[movement.payment] = row
         if month > self.month or movement.detour is Detour.BYPASS:
             return
         sums, net_minor = self._sums[movement.currency], movement.net_minor
-        if is_read:
+        if has_statement:
             sums.update(closing=net_minor, opening=net_minor if month < self.month else 0)
             self.closings[row.account_id, movement.currency] += net_minor
         if month == self.month:
-            steps = self._steps(row)
-            sums.update(steps)
-            if not is_read:
-                sums["other_accounts"] -= sum(steps.values())
+            amounts = self._steps(row)
+            sums.update(amounts)
+            if not has_statement:
+                sums["other_accounts"] -= sum(amounts.values())
             if row.is_ours or movement.detour:
                 self.rows.append(row)
 
     def _steps(self, row: ProviderRow) -> dict[str, int]:
-        """What a row of the month adds to the lines between the balances."""
+        """Return the amount that a row of this month adds to each line of the reconciliation."""
         movement = row.movement
-        if row.is_adjustment:  # that of an earlier month is the opening balance of a new account
+        if row.is_adjustment:  # if from an earlier month, it is the opening balance of a new account
             return {} if row.day.startswith(self.month) else {"connected": movement.net_minor}
         if movement.detour is Detour.RESERVE:
             return {"reserves": movement.net_minor}
@@ -73,7 +76,7 @@ class ProviderBalance:
         return {"fees": -row.fee_minor, "payouts": -row.payout_minor, "conversions": converted_minor}
 
     def _reason(self, line: CashLine) -> str | None:
-        """Why an order's money is not in the balance of its currency."""
+        """Return why an order's money is missing from the balance of its currency, if a cause is known."""
         row = self._evidence.get(line.entry.payment)
         if row is None:
             return None if all(self.statements.values()) else "other_accounts"
@@ -84,7 +87,7 @@ class ProviderBalance:
         return None if self.statements.get(row.account_id) else "other_accounts"
 
     def lines(self) -> Iterator[tuple[str, str, int]]:
-        """Name, currency and amount."""
+        """Yield the name, currency and amount of each line of the reconciliation."""
         by_currency = deepcopy(self._sums)
         for line in self._cash:
             sums = by_currency[line.row.currency]

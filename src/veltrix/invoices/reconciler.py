@@ -1,9 +1,11 @@
-"""Keeps the invoice of an order correct once the order spans several registrations, which no decider sees
-together: after a booking, a ticket transfer or a rebooking.
+"""Issues and corrects the invoices of orders that span several registrations.
 
-The journal reports each changed charge at least once. If the order's invoice then needs work, a record is
-stored that any process picks up. Published facts add what changes no charge, such as a payment.
-Each review begins with a barrier, because a former primary would show that nothing needs to be done.
+Bookings, ticket transfers and rebookings create such orders, and no decider sees them as a whole. The journal
+reports each changed charge at least once; published facts cover other changes, such as payments. If the
+invoice needs work, an `InvoiceCheck` is stored for any process to pick up. A "wish" is a buyer's request for
+an invoice.
+
+Each review begins with a read barrier, because a former database primary could return stale data.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ _NEVER: Final = 0
 
 
 class InvoiceCheck(msgspec.Struct):
-    """The invoice of an order needs work, since the last change at `changed_ms`."""
+    """A stored task to update the invoice of an order that last changed at `changed_ms`."""
 
     order: str
     registration: str
@@ -88,14 +90,14 @@ class InvoiceReconciler:
     async def review(self, registration: Registration, order: str) -> None:
         """Schedule the work that the order's invoice needs, if any.
 
-        The occurrences of a booking change one by one, so its correction waits until they are quiet.
+        The occurrences of a booking change one by one, so its correction is delayed until the changes stop.
         """
         bill = await self.bills.load(registration, order)
         if not _needs_work(bill):
             return
         now_ms, event = self._ports.clock.now_ms(), bill.entry.event
-        waits = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
-        due_ms = now_ms + (round(limits.INVOICE_QUIET_S * 1000) if waits else 0)
+        is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
+        due_ms = now_ms + (round(limits.INVOICE_QUIET_S * 1000) if is_debounced else 0)
         check, check_id = InvoiceCheck(order, bill.registration.id, now_ms), f"{bill.registration.id}/{order}"
         await self._checks.update(
             event.organizer, check_id, lambda _: check, now_ms, event=event.id, due_ms=due_ms
@@ -110,8 +112,7 @@ class InvoiceReconciler:
                 await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
 
     async def correct_now(self, organizer: str) -> None:
-        """Issue the corrections that wait for their bookings to be quiet. Raises `Problem` if that must be
-        repeated."""
+        """Issue all delayed corrections now. Raises `Problem` if the call must be retried."""
         async for record in self._checks.scan(organizer):
             if record.document.due_ms != _NEVER:
                 try:
@@ -125,7 +126,7 @@ class InvoiceReconciler:
         await self._work.run(self._review_heard)
 
     async def _find_registration(self, organizer: str, order: str) -> Registration | None:
-        """Any registration of the order. That of a purchase follows from its id, even before it has rows."""
+        """Return any registration of the order, derived from the order id or else from the journal."""
         queries, digits = self._ports.queries, order.removeprefix(ORDER)
         registration = await queries.registration(REGISTRATION + digits)
         registration = registration or await self.bills.finder.first_of_booking(organizer, BOOKING + digits)
@@ -156,7 +157,10 @@ class InvoiceReconciler:
         return now_ms + max(_RETRY_MS, min(now_ms - record.value.changed_ms, limits.INVOICE_RETRY_MAX_MS))
 
     async def _reconcile(self, check: InvoiceCheck) -> bool:
-        """Returns whether nothing is left to do. Raises `Problem` if a command is not decided yet."""
+        """Issue or correct the invoice, and return whether the work is finished.
+
+        Raises `Problem` if the command is not decided yet.
+        """
         bill = await self._load(check)
         if bill is None or not _needs_work(bill):
             return True
@@ -187,7 +191,7 @@ class InvoiceReconciler:
 
 
 def _has_relatives(registration: Registration) -> bool:
-    """Whether its orders may have other registrations."""
+    """Return whether the registration's orders may include other registrations."""
     if registration.booking or registration.from_booking:
         return True
     account = registration.account
@@ -197,13 +201,16 @@ def _has_relatives(registration: Registration) -> bool:
 
 
 def _needs_work(bill: Bill) -> bool:
-    """The decider issues the wished invoice of an order that is in one registration."""
+    """Return whether the invoice must be issued or corrected here.
+
+    The decider itself issues the requested invoice of an order with a single registration.
+    """
     if bill.parts.is_incomplete:
         return bool(bill.documents) or bill.is_wished
     return bill.is_outdated() or (bill.is_wished and bool(bill.parts.others) and bill.total_minor > 0)
 
 
 def _versions(bill: Bill | None) -> list[int]:
-    """Changes with anything that the bill depends on. The billing registration's version comes first."""
+    """Return the versions of everything that the bill depends on, the billing registration's first."""
     parts = [] if bill is None else bill.all_parts
     return [*(part.registration.version for part in parts), *(part.entry.event.version for part in parts)]

@@ -28,7 +28,7 @@ from veltrix.records.store import Record
 
 
 class InvoiceKeyRetention:
-    """The keys of all invoices with their ends."""
+    """Stores when each invoice's encryption key expires, and destroys expired keys."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class InvoiceKeyRetention:
         self.work = DueWork(WorkKind.INVOICE_DELETION, self._records, self._destroy_unless_needed, retries)
 
     async def keep(self, organizer: str, registration: Registration, key_id: str, logo: str) -> None:
-        """Remember when the key of a new invoice ends, and the path of its logo."""
+        """Store the expiry of a new invoice's key, and the path of the invoice's logo."""
         now_ms = self._ports.clock.now_ms()
         year = datetime.fromtimestamp(now_ms / 1000, UTC).year
         record = self._records.new(
@@ -62,7 +62,7 @@ class InvoiceKeyRetention:
         await self._records.add(record)
 
     async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
-        """Remember the key of an invoice that is only written when there is something to pay for."""
+        """Store the key expiry for a requested invoice, which is issued only once there is a charge."""
         ends_ms = asking_ends_ms(event.spec)
         value, now_ms = InvoiceKeyRecord(command=command), self._ports.clock.now_ms()
         await self._records.add(
@@ -72,28 +72,28 @@ class InvoiceKeyRetention:
         )
 
     async def forget_wish(self, registration: Registration) -> None:
-        """Destroy the key of an invoice that was never written, because its buyer is erased."""
+        """Destroy the key of a requested but unissued invoice when its buyer is erased."""
         if registration.invoice_wish is not UNSET:
             entry = await self._event_cache.latest(registration.event)
             await self.destroy(entry, registration.invoice_wish.box.key_id)
 
     async def run(self) -> None:
-        """Destroy the keys whose time is over, until cancelled."""
+        """Destroy expired keys until cancelled."""
         await self.work.run(poll_s=limits.INVOICE_KEYS_LOOK_S)
 
     async def _destroy_unless_needed(self, record: Record[InvoiceKeyRecord]) -> None:
-        """A key lasts longer if a later correction needs it too.
+        """Destroy an expired key unless a later correction still needs it.
 
-        As in an erasure, it is destroyed through the log, so that a restored vault destroys it again.
+        As in an erasure, this goes through the log, so that the key is destroyed again after a vault restore.
         """
         if not await self._is_needed(record, self._ports.clock.now_ms()):
             await self.destroy(await self._event_cache.latest(record.document.event), record.id)
 
     async def destroy(self, entry: CachedEvent, key_id: str) -> None:
-        """Delete the names and addresses on the invoices under a key."""
-        nobody = entry.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
-        await self._commands.submit_one(entry, AttributeKey(nobody, key_id, whole=True))
-        await self._commands.submit_one(entry, ErasePerson(nobody))
+        """Destroy a key, which makes the names and addresses on its invoices unreadable."""
+        placeholder_person = entry.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
+        await self._commands.submit_one(entry, AttributeKey(placeholder_person, key_id, whole=True))
+        await self._commands.submit_one(entry, ErasePerson(placeholder_person))
         await self._records.remove(entry.event.organizer, key_id)
 
     async def _is_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
@@ -108,8 +108,11 @@ class InvoiceKeyRetention:
         return True
 
     async def _needed_until_ms(self, registration_id: str, key_id: str) -> int:
-        """A requested invoice follows its event if that is postponed. Tickets that were transferred under
-        rules 10 or earlier have later documents under the same key."""
+        """Return until when the key is needed, or 0 if nothing uses it.
+
+        The deadline of a requested invoice moves if its event is postponed. Tickets transferred under rules
+        10 or earlier have later documents under the same key.
+        """
         registration = await self._ports.queries.registration(registration_id)
         if registration is None:
             return 0
@@ -117,11 +120,11 @@ class InvoiceKeyRetention:
             return asking_ends_ms((await self._event_cache.latest(registration.event)).event.spec)
         years = self._settings.current.invoice_years
         ends_ms = [_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)]
-        receivers = [received_id(registration.id, seat) for seat in passed_seats(registration)]
+        receivers = [received_id(registration.id, number) for number in passed_seats(registration)]
         ends_ms += [await self._needed_until_ms(receiver, key_id) for receiver in receivers]
         return max(ends_ms, default=0)
 
 
 def _end_ms(year: int) -> int:
-    """When the year is over everywhere."""
+    """Return the time at which the year has ended in every time zone."""
     return round(datetime(year + 1, 1, 1, 12, tzinfo=UTC).timestamp() * 1000)

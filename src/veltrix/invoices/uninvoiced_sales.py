@@ -1,8 +1,8 @@
-"""Derives sales by VAT rate from the journal. The books count them for orders that have no invoice.
+"""Derives sales by VAT rate from the journal, for the accounting of orders without an invoice.
 
-Money on a seat is sold, at that seat's rates, and stays sold in any pot until it is refunded. Money that
-never paid for anything, such as an overpayment, is no sale. The sales of a fact depend only on the earlier
-facts of its registration, so later rows never change them.
+Money assigned to a ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded,
+whichever journal account (pot) holds it. Money that never paid for anything, such as an overpayment, is not a
+sale. A fact's sales depend only on earlier facts of its registration, so later rows never change them.
 """
 
 from __future__ import annotations
@@ -29,8 +29,11 @@ class Sale(NamedTuple):
 
 @dataclass(slots=True)
 class _Money:
-    """An order's money on one seat. `late_minor` is the part of `refundable_minor` that arrived after the
-    seat was cancelled: only rows converted from rules 10 or earlier put that on a seat."""
+    """The money that an order has assigned to one ticket.
+
+    `late_minor` is the part of `refundable_minor` that arrived after the ticket was cancelled. It occurs only
+    in rows converted from rules 10 or earlier.
+    """
 
     paying_minor: int = 0
     refundable_minor: int = 0
@@ -45,7 +48,7 @@ class _Money:
 
 @dataclass(slots=True)
 class _Ticket:
-    """`charged` and `weights` are by VAT rate, and `money` is by order."""
+    """The running totals of a ticket. `charged` and `weights` are keyed by VAT rate, `money` by order."""
 
     charged: dict[int, int] = field(default_factory=dict)
     weights: dict[int, int] = field(default_factory=dict)
@@ -62,50 +65,53 @@ class _Ticket:
 
 
 class SalesFold:
-    """Takes the facts of each registration in their order."""
+    """Computes sales incrementally. The facts of each registration must be applied in order."""
 
     def __init__(self) -> None:
         self._seats: dict[tuple[str, int], _Ticket] = {}
 
     def apply(self, registration: str, charges: Sequence[Charge], entries: Sequence[Entry]) -> list[Sale]:
-        """How the rows of one fact change the sales."""
+        """Apply the journal rows of one fact, and return the resulting changes in sales."""
         numbers = {charge.seat for charge in charges}
         numbers.update(number for entry in entries for number in (entry.from_seat, entry.to_seat) if number)
-        seats = {number: self._seats.setdefault((registration, number), _Ticket()) for number in numbers}
+        tickets = {number: self._seats.setdefault((registration, number), _Ticket()) for number in numbers}
         changes = Counter[tuple[str, int]]()
-        for seat in seats.values():
-            for order, tax_bp, amount_minor in seat.sales():
+        for ticket in tickets.values():
+            for order, tax_bp, amount_minor in ticket.sales():
                 changes[order, tax_bp] -= amount_minor
-        _apply_charges(seats, charges)
-        _apply_entries(seats, entries)
-        for seat in seats.values():
-            for order, tax_bp, amount_minor in seat.sales():
+        _apply_charges(tickets, charges)
+        _apply_entries(tickets, entries)
+        for ticket in tickets.values():
+            for order, tax_bp, amount_minor in ticket.sales():
                 changes[order, tax_bp] += amount_minor
         return [Sale(*key, amount_minor) for key, amount_minor in changes.items() if amount_minor]
 
 
-def _apply_charges(seats: dict[int, _Ticket], charges: Sequence[Charge]) -> None:
-    """A new price sets a seat's rates. A fee at the same rates does not: it would only shift odd cents."""
+def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> None:
+    """Add charges to the tickets, and update the weights of their VAT rates.
+
+    A fee at the existing rates leaves the weights alone, because it would only shift rounded cents.
+    """
     rerated = set()
     for charge in charges:
-        seat = seats[charge.seat]
-        seat.charged[charge.tax_bp] = seat.charged.get(charge.tax_bp, 0) + charge.amount_minor
-        if charge.amount_minor > 0 and (charge.pot is Pot.PRICE or charge.tax_bp not in seat.weights):
+        ticket = tickets[charge.seat]
+        ticket.charged[charge.tax_bp] = ticket.charged.get(charge.tax_bp, 0) + charge.amount_minor
+        if charge.amount_minor > 0 and (charge.pot is Pot.PRICE or charge.tax_bp not in ticket.weights):
             rerated.add(charge.seat)
     for number in rerated:
-        seat = seats[number]
-        seat.weights = {tax_bp: minor for tax_bp, minor in sorted(seat.charged.items()) if minor > 0}
+        ticket = tickets[number]
+        ticket.weights = {tax_bp: minor for tax_bp, minor in sorted(ticket.charged.items()) if minor > 0}
 
 
-def _apply_entries(seats: dict[int, _Ticket], entries: Sequence[Entry]) -> None:
+def _apply_entries(tickets: dict[int, _Ticket], entries: Sequence[Entry]) -> None:
     for entry in entries:
         if entry.from_seat:
-            seats[entry.from_seat].money_of(entry.order).add(entry.from_pot, -entry.amount_minor)
+            tickets[entry.from_seat].money_of(entry.order).add(entry.from_pot, -entry.amount_minor)
         if entry.to_seat:
-            money = seats[entry.to_seat].money_of(entry.order)
+            money = tickets[entry.to_seat].money_of(entry.order)
             money.add(entry.to_pot, entry.amount_minor)
             if entry.kind is EntryKind.PAYMENT and entry.to_pot not in _PAYING:
                 money.late_minor += entry.amount_minor
-    for seat in seats.values():
-        for money in seat.money.values():
+    for ticket in tickets.values():
+        for money in ticket.money.values():
             money.late_minor = max(0, min(money.late_minor, money.refundable_minor))

@@ -55,14 +55,14 @@ class JobApiClient:
             headers["idempotency-key"] = once or f"{context.id}-{key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
-        call = self.build_call(
+        request = self.build_call(
             context, method, path, b"" if body is None else msgspec.json.encode(body), headers
         )
-        call.series = series
+        request.series = series
         operation = self._router.find(path)[0].operations[method]
         self._jobs.open_requests += 1
         try:
-            response = await call_as(context.key, operation, call)
+            response = await call_as(context.key, operation, request)
         finally:
             self._jobs.open_requests -= 1
         assert isinstance(response, HttpResponse), "jobs call no operation that streams"
@@ -88,6 +88,6 @@ class JobApiClient:
 
         random = self._random_bytes.token(ENTROPY_BYTES).hex()
         params = self._router.find(path)[1]
-        call = HttpRequest(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
-        call.key = context.key
-        return call
+        request = HttpRequest(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
+        request.key = context.key
+        return request

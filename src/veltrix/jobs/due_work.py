@@ -1,7 +1,7 @@
-"""The loop that works on due records: payments, bookings, invoices and the others of `WorkKind`.
+"""The background loop that processes due records, such as payments, bookings and invoices.
 
-Any registration process claims a due record for a while and runs one idempotent step on it. Nothing is ever
-given up: a step that fails is retried with exponential backoff, and shows in `Stalls` until it succeeds.
+Any registration process can lease a due record and run one idempotent step on it. A failed step is retried
+indefinitely with exponential backoff, and is listed in `Stalls` until it succeeds.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _RELEASED_MESSAGES: Final = {
     ("work_not_read", WorkKind.SERIES): "series_not_read",
     ("work_not_read", WorkKind.WALLET_PASS): "wallets_not_read",
 }
-"""Operators may search their logs for these names."""
+"""Log message names of earlier releases, kept because operators may search for them."""
 
 
 def problem_code(error: Exception) -> str:
@@ -49,7 +49,7 @@ def problem_code(error: Exception) -> str:
 
 
 def is_outage(error: Exception) -> bool:
-    """Whether the error passes without anybody changing the work, the configuration or the code."""
+    """Return whether the error is transient, so that a retry can succeed without intervention."""
     if isinstance(error, Problem):
         return error.is_retryable and error.code != INTERNAL
     return isinstance(error, Unavailable | OutcomeUnknown)
@@ -68,7 +68,7 @@ def _key(record: Record[_T]) -> tuple[str, str]:
 
 
 def _is_logged(failures: int) -> bool:
-    """The 1st, 2nd, 4th, 8th … failure in a row."""
+    """Return true for the 1st, 2nd, 4th, 8th … consecutive failure."""
     return failures.bit_count() == 1
 
 
@@ -81,8 +81,10 @@ class Retries:
         self._entropy = entropy
 
     async def failed(self, kind: WorkKind, work: Document, error: Exception) -> int:
-        """Returns the time of the next try. Its jitter lets another process win the record: this one may be
-        the only one that cannot reach a store."""
+        """Record a failure, and return the time of the next attempt.
+
+        Jitter lets another process claim the record, in case only this process cannot reach a store.
+        """
         code = problem_code(error)
         failures = await self._stalls.record(kind, work, code)
         if _is_logged(failures):
@@ -106,11 +108,11 @@ class Retries:
 
 
 class DueWork(Generic[_T]):
-    """Runs `step` on the due records of a store, `at_once` of them concurrently.
+    """Runs `step` on the due records of a store, up to `at_once` concurrently.
 
-    A step stores its record with the next due time, or removes it. If it cannot go on yet, it raises, or
-    returns its record due again within `RETRY_MIN_S`. Records are not `leased` if their step takes a lock,
-    or may run in two processes at the same time.
+    A step saves its record with the next due time, or removes it. A step that cannot proceed yet raises, or
+    returns its record due again within `RETRY_MIN_S`. Pass `leased=False` if the step takes its own lock or
+    can safely run in two processes at once.
     """
 
     def __init__(
@@ -136,7 +138,7 @@ class DueWork(Generic[_T]):
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
         """The steps of `run_overlapping`, by organizer and record."""
         self._urgent: set[tuple[str, str]] = set()
-        """The running steps that `start_now` has started. They have `at_once` places of their own."""
+        """The running steps that `start_now` has started. They have a separate `at_once` limit."""
         self._is_overlapping = False
         self.caught_up_ms = 0
         """All records that were due by this time have been taken up, here or by another process."""
@@ -150,7 +152,7 @@ class DueWork(Generic[_T]):
         await self._repeat(self.run_round, prepare, poll_s)
 
     async def run_overlapping(self, prepare: Callable[[], Awaitable[None]]) -> None:
-        """Like `run`, but each step that ends makes room for the next. For steps that mostly wait."""
+        """Work until cancelled, starting a new step as soon as one ends. Suits steps that mostly wait."""
         self._is_overlapping = True
         try:
             await self._repeat(self._start_due_steps, prepare, 0.0)
@@ -203,7 +205,7 @@ class DueWork(Generic[_T]):
     async def _repeat(
         self, work: Callable[[], Awaitable[int]], prepare: Callable[[], Awaitable[None]] | None, poll_s: float
     ) -> None:
-        """Pauses whenever `work` returns 0."""
+        """Call `prepare` and `work` in a loop, pausing whenever `work` returns 0."""
         failures = 0
         while True:
             self._wake.clear()

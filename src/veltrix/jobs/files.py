@@ -24,7 +24,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import StreamingResponse
 
 ANY_EVENT: Final = "any"
-"""In place of the event of a file that may have people of all events. Every erasure deletes it."""
+"""The placeholder event id of a file that may list people of any event. Every erasure deletes it."""
 _PART_BYTES: Final = 512 * 1024
 
 
@@ -47,7 +47,7 @@ class FileProgress(msgspec.Struct, omit_defaults=True):
 
 
 class ArchiveBuffer(io.RawIOBase):
-    """Collects what an archive writes until it is taken."""
+    """A write-only stream that buffers an archive's output until `drain` is called."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -61,9 +61,9 @@ class ArchiveBuffer(io.RawIOBase):
         return len(part)
 
     def taken(self) -> bytes:
-        """What was written since the last time."""
-        waiting, self._waiting = bytes(self._waiting), bytearray()
-        return waiting
+        """Return the buffered bytes and empty the buffer."""
+        content, self._waiting = bytes(self._waiting), bytearray()
+        return content
 
 
 class TemporaryFiles:
@@ -104,7 +104,7 @@ class TemporaryFiles:
         return file
 
     async def read(self, organizer: str, file: StoredFile) -> AsyncGenerator[bytes, None]:
-        """The file's parts. Raises `Problem` unknown_file if they were deleted."""
+        """Yield the file's parts. Raises `Problem` unknown_file if they were deleted."""
         for number in range(file.parts):
             part = await self._parts.get(organizer, f"{file.id}.{number}")
             if part is None:

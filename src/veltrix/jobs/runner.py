@@ -57,7 +57,7 @@ PREVIEWED: Final = -1
 
 
 class JobStatus(StrEnum):
-    """`preview`: the job waits for the organizer to confirm it. `done`, `stopped` and `failed` are final."""
+    """The status of a job. In `preview`, the job waits for the organizer's confirmation."""
 
     PREVIEW = "preview"
     WAITING = "waiting"
@@ -71,12 +71,14 @@ FINAL_JOB_STATUSES: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobSta
 
 
 class Job(msgspec.Struct):
-    """A job as it is stored. `order` has its params, `asked` their hash, and `state` its progress.
+    """A stored job.
 
-    `done` and `total` count items, and `counts` their results; `ahead` are those of the step in progress,
-    which may be repeated. The job acts as the key `by`, with its `name`, `scopes` and `events`. `begun`:
-    its preview was confirmed. `claim` identifies the current lease, and `attempts` counts claims
-    since the last saved step or failure. `problem` is the code of the problem that ended or delays it.
+    `order` holds the params, `asked` their hash, and `state` the progress. `done` and `total` count items,
+    and `counts` their results. `ahead` counts the items of the running step, which may be repeated.
+
+    The job acts as the API key `by`, with that key's `name`, `scopes` and `events`. `begun` is set once the
+    preview is confirmed. `claim` identifies the current lease, and `attempts` counts claims since the last
+    saved step or failure. `problem` is the code of the problem that ended or delays the job.
     """
 
     kind: str
@@ -173,12 +175,12 @@ class JobKind(Generic[_Params, _Progress]):
     indivisible: bool = False
 
     def params_of(self, job: Job) -> _Params:
-        """Raises `msgspec.ValidationError`."""
+        """Decode the job's params. Raises `msgspec.ValidationError`."""
         params: _Params = msgspec.convert(job.order, self.params_type)
         return params
 
     def progress_of(self, job: Job) -> _Progress:
-        """Raises `msgspec.ValidationError`."""
+        """Decode the job's progress. Raises `msgspec.ValidationError`."""
         return msgspec.convert(job.state, self.progress_type)
 
     def is_ended_by(self, error: Exception, saved: Job) -> bool:
@@ -191,7 +193,7 @@ class JobKind(Generic[_Params, _Progress]):
         return not saved.done or error.code in _SUBJECT_DELETED
 
     async def run_step(self, context: JobContext[_Params, _Progress]) -> int | None:
-        """Do one step, and put its progress into `context.job`. Fields that a newer release stored stay."""
+        """Run one step and store its progress in `context.job`, preserving fields of newer releases."""
         try:
             return await self.step(context)
         finally:
@@ -275,8 +277,11 @@ class JobRunner:
         return record
 
     async def _resume_if_given_up(self, record: Record[Job]) -> Record[Job]:
-        """Releases up to 0.7.0 ended jobs during outages. Such a job goes on only when its request is
-        repeated, because the organizer may have done the rest by hand."""
+        """Resume a job that release 0.7.0 or earlier marked as failed during an outage.
+
+        This happens only when the request is repeated, because the organizer may have finished the work
+        manually.
+        """
         job = deepcopy(record.value)
         if job.status is not JobStatus.FAILED or not Problem(job.problem or INTERNAL).is_retryable:
             return record
@@ -386,8 +391,11 @@ class JobRunner:
         self._claimed.clear()
 
     def create_throttle(self) -> Throttle:
-        """A function for `JobContext.give_way`. While requests are open, a job rests as long as it worked.
-        While many are, it waits, but only for some time, so that it ends under a steady load."""
+        """Create the throttle for `JobContext.give_way`.
+
+        While other requests are open, the job sleeps as long as it has worked. Under heavy load it waits
+        longer, but with a timeout, so that it still finishes.
+        """
         gateway, now_s = self._gateway, self._clock.monotonic_s
         began_s = now_s()
 

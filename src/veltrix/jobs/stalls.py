@@ -64,14 +64,18 @@ DOCUMENT_KINDS: Final = {
     WorkKind.SERIES: "series",
     WorkKind.WALLET_PASS: "wallet-pass",
 }
-"""Refunds are part of their payment's record. One that nobody has tried yet counts as an overdue payment."""
+"""The document kind of each kind of work.
+
+Refunds are stored in their payment's record, so a refund that was never attempted counts as an overdue
+payment.
+"""
 _NEXT_TRY_MS: Final = round((limits.RETRY_MAX_S + limits.WORK_LEASE_S) * 1000)
 """A record that is being retried is due again within this time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stall:
-    """`id` is that of the job, payment or other record. `event` is empty if it has none or several."""
+    """A stalled job, payment or other record. `event` is empty if the record has none or several."""
 
     kind: WorkKind
     organizer: str
@@ -90,7 +94,7 @@ class Failures(msgspec.Struct):
 
 
 class Stalls:
-    """Every read takes a bounded number of indexed queries, however much is stored."""
+    """Records failures and lists stalled work. Every read uses a bounded number of indexed queries."""
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
         self._documents = documents
@@ -100,8 +104,7 @@ class Stalls:
         }
 
     async def record(self, kind: WorkKind, work: Document, problem: str) -> int:
-        """Record a failure, and return how many there have been in a row. `work` is as it was before it was
-        claimed."""
+        """Record a failure and return the consecutive count. `work` is the document before its claim."""
         store, now_ms = self._failures[kind], self._clock.now_ms()
         earlier = await store.get(work.organizer, work.id)
         failures = Failures(1 if earlier is None else earlier.value.count + 1, problem)
@@ -124,9 +127,11 @@ class Stalls:
                 await store.remove(work.organizer, work.id)
 
     async def oldest_ages_s(self) -> dict[WorkKind, float]:
-        """For every kind, the age of the oldest item of any organizer that is overdue or failing; 0 if there
-        is none. Healthy work is overdue for a moment, some kinds for up to a minute. Removes the failures of
-        work that was finished elsewhere, so that they do not count when it is next due."""
+        """Return the age of the oldest overdue or failing item of each kind, or 0 if there is none.
+
+        Healthy work is briefly overdue too, some kinds for up to a minute. Failure records of work that was
+        finished elsewhere are removed, so that they do not count when the work is next due.
+        """
         now_ms = self._clock.now_ms()
         ages_s = {}
         for kind, store in self._failures.items():
@@ -140,8 +145,11 @@ class Stalls:
         return ages_s
 
     async def of_organizer(self, organizer: str) -> list[Stall]:
-        """The work that has been overdue or failing for `STALLED_AFTER_S`, the oldest first. At most
-        `STALLS_READ_MAX` of each kind are read, of overdue work the oldest of all organizers."""
+        """Return the organizer's work that has been overdue or failing for `STALLED_AFTER_S`, oldest first.
+
+        At most `STALLS_READ_MAX` items of each kind are read. For overdue work, all organizers share that
+        limit.
+        """
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str], Stall]()
         for kind, store in self._failures.items():
@@ -154,7 +162,7 @@ class Stalls:
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
 
     async def of_all_organizers(self) -> list[Stall]:
-        """Like `of_organizer`, with the oldest `STALLS_READ_MAX` of each kind."""
+        """Return the stalled work of all organizers: the oldest `STALLS_READ_MAX` items of each kind."""
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str, str], Stall]()
         for kind, store in self._failures.items():
@@ -166,7 +174,7 @@ class Stalls:
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
 
     async def since_ms(self, kind: WorkKind, work: Document) -> int | None:
-        """Since when a record has been overdue or failing, if that is `STALLED_AFTER_S` or more."""
+        """Return when the record became overdue or began to fail, if at least `STALLED_AFTER_S` ago."""
         failures = await self._failures[kind].get(work.organizer, work.id)
         stall = None if failures is None else await self._failing(kind, failures)
         since_ms = work.due_ms if stall is None else stall.since_ms
@@ -179,7 +187,10 @@ class Stalls:
         return [Stall(kind, work.organizer, work.id, work.event, work.due_ms, OVERDUE) for work in due]
 
     async def _failing(self, kind: WorkKind, failures: Record[Failures]) -> Stall | None:
-        """None if a request or an older release has finished the work without clearing its failures."""
+        """Return the stall for a failure record, or None if the work is no longer being retried.
+
+        A request or an older release can finish work without clearing its failures.
+        """
         work = await self._documents.document(failures.document.organizer, DOCUMENT_KINDS[kind], failures.id)
         if work is None or not 0 < work.due_ms <= self._clock.now_ms() + _NEXT_TRY_MS:
             return None

@@ -65,7 +65,7 @@ class SystemCommands:
         return outcome.decision.outcome is Outcome.ACCEPTED
 
     async def can_decide(self, entry: CachedEvent, command: Command) -> bool:
-        """False while the rules are pinned to a version that lacks something of it."""
+        """Return whether the partition's current rules version supports the command."""
         return await self._gateway.has_rules(entry.partition, required_rules(command))
 
     async def submit_named(
@@ -88,8 +88,11 @@ class SystemCommands:
         return outcome if isinstance(outcome, DecidedCommand) else None
 
     async def fence(self, organizer: str, event: str, command: str) -> None:
-        """Submit a command without effect under the id of a request to register that may be lost or still in
-        transit. Whichever of the two is first in the log gives that id its decision for good."""
+        """Prevent a lost or delayed registration request from taking effect later.
+
+        Submits a no-op under the same command id. Whichever of the two reaches the log first determines the
+        decision.
+        """
         no_effect = ReleaseHold(REGISTRATION + event.partition("_")[2])
         envelope = Envelope(command, organizer, event, no_effect, Actor.SYSTEM, self._clock.now_ms(), "")
         try:

@@ -28,11 +28,11 @@ from veltrix.web.meters import Meters
 _log = get_logger("registration")
 
 Sums = Counter[tuple[str, str, int, Pot]]
-"""By payment, order, seat and pot. Charges have no payment."""
+"""Amounts by payment, order, ticket number and pot (journal account). Charges have no payment."""
 
 
 class _Unchecked(NamedTuple):
-    """A registration after the fact of its newest row. `orders` are those of its new rows."""
+    """A registration to check, as of its newest journal `row`, and the orders that its new rows affect."""
 
     row: JournalRow
     registration: Registration
@@ -87,9 +87,9 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
         if isinstance(row, Charge):
             sums["", row.order, row.seat, row.pot] += row.amount_minor
             continue
-        for pot, seat, sign in ((row.from_pot, row.from_seat, -1), (row.to_pot, row.to_seat, 1)):
+        for pot, ticket_number, sign in ((row.from_pot, row.from_seat, -1), (row.to_pot, row.to_seat, 1)):
             if pot not in BEYOND_ACCOUNT:
-                sums[row.payment, row.order, seat, pot] += sign * row.amount_minor
+                sums[row.payment, row.order, ticket_number, pot] += sign * row.amount_minor
     return sums
 
 
@@ -98,7 +98,7 @@ def sums_of_account(registration: Registration) -> Sums:
     if registration.is_practice:
         return sums
     if account is UNSET:
-        account = derive_account(registration, lambda _seat: rates_of(None))
+        account = derive_account(registration, lambda _ticket: rates_of(None))
     account = account.booked()
     for charge in account.charges:
         sums["", charge.order, charge.seat, charge.pot] += charge.amount_minor

@@ -1,8 +1,8 @@
-"""Closed months. A month is closed once it is over and its books have been made.
+"""Closed accounting months. A month is closed once it is over and its accounting export has been created.
 
-Its closing records what the books were made from, so that they come out the same ever after. Whatever is
-recorded later with a day in a closed month counts in the first month that was still open for it. Only a
-provider's statement that was missing at the closing is added later.
+The closing records the export's inputs, so that the export is reproducible. Anything recorded later but dated
+in a closed month counts in the first month that was still open. The only exception is a provider statement
+that was missing at the closing.
 """
 
 from __future__ import annotations
@@ -23,12 +23,14 @@ _MONTH_CHARS: Final = len("2027-05")
 
 
 class Closing(msgspec.Struct, frozen=True):
-    """`position` is the last fact of each partition that the books have read. `documents` are the numbers of
-    the month's invoices and credit notes, and `titles` what the books call their events, both by event.
+    """The inputs of a closed month's accounting export.
 
-    The books have the providers' rows that were recorded by `closed_ms`; `statements` says of each account
-    whether it showed all. Closings of 0.8.0 have neither, and their workbooks keep the sheets of that time.
-    Closings of 0.9.0 are not `is_itemized`: their balance has one difference for all causes.
+    `position` is the last included fact of each partition. `documents` (invoice and credit note numbers) and
+    `titles` are keyed by event. Provider rows are included if recorded by `closed_ms`, and `statements` says
+    for each account whether its statement was complete.
+
+    Closings of release 0.8.0 lack these two fields, and keep that release's sheets. Closings of 0.9.0 are not
+    `is_itemized`: their balance shows one difference for all causes.
     """
 
     month: str
@@ -41,7 +43,7 @@ class Closing(msgspec.Struct, frozen=True):
 
 
 class ClosedMonths:
-    """An organizer's closings, as they were read. Days may be given as months."""
+    """A snapshot of an organizer's closings. A `day` argument may also be a month."""
 
     def __init__(self, closings: Iterable[Closing]) -> None:
         self.closings = {closing.month: closing for closing in closings}
@@ -54,15 +56,18 @@ class ClosedMonths:
         return month
 
     def month_of_provider_row(self, row: ProviderRow) -> str:
-        """The history of a new account counts after all closed months, so that balances carry over."""
-        unaware = (
+        """Return the month in which a provider row counts.
+
+        The history of a newly connected account counts after all closed months, so that balances carry over.
+        """
+        closed_without_account = (
             closing.month
             for closing in self.closings.values()
             if closing.is_itemized
             and closing.closed_ms < row.recorded_ms
             and row.account_id not in closing.statements
         )
-        month = max([row.day[:_MONTH_CHARS], *unaware])
+        month = max([row.day[:_MONTH_CHARS], *closed_without_account])
         while (closing := self.closings.get(month)) and 0 < closing.closed_ms < row.recorded_ms:
             if self.awaits_statement(month, row.account_id):
                 break
@@ -70,8 +75,10 @@ class ClosedMonths:
         return month
 
     def awaits_statement(self, month: str, account_id: str) -> bool:
-        """Whether the month was closed without the account's statement, and 0.9.0 has not counted that in a
-        later month."""
+        """Return whether the month was closed without the account's statement and can still receive it.
+
+        It cannot if release 0.9.0 has already counted the statement in a later month.
+        """
         return self.closings[month].statements.get(account_id) is False and not any(
             later.month > month and later.statements.get(account_id) and not later.is_itemized
             for later in self.closings.values()
@@ -86,8 +93,10 @@ class ClosedMonths:
 
 
 class ClosingStore:
-    """Closings are numbered, so of two that were prepared concurrently only one is stored. Therefore each has
-    a position at or after those of all earlier ones, and cannot push a row into a month that is closed."""
+    """Stores closings under consecutive numbers, so that only one of two concurrent closings succeeds.
+
+    Positions therefore never decrease, and a closing cannot push a row into a month that is already closed.
+    """
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._records = RecordStore(documents, signer, entropy, "closed_month", Closing)

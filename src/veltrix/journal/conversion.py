@@ -1,9 +1,9 @@
-"""Turns facts into rows of the journal.
+"""Converts facts into journal rows.
 
-Facts of the current rules carry their rows. For those of rules 1 to 10, the rows are the difference between
-the accounts that the bridge derives before and after. So the store remembers the last derived account of each
-such registration, and the present terms of each event. It also remembers the registrations of the orders
-that begin with a booking or a transfer, because a free order has no row to find them by.
+Facts of the current rules carry their rows. For rules 1 to 10, the rows are the difference between the
+accounts that `derive_account` computes before and after the fact. The store therefore keeps the last derived
+account of each such registration, and the current terms of each event. It also keeps the registrations of
+orders that begin with a booking or transfer, because a free order has no rows to find them by.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _MAY_BE_MOVES: Final = (EntryKind.PAYMENT, EntryKind.REVERSAL)
 
 
 class _EventTerms(msgspec.Struct, frozen=True):
-    """What the conversion needs of an event. `currency` is that of its prices; `rates` is by category."""
+    """The event settings that the conversion needs. `rates` holds the VAT rates by ticket type."""
 
     time_zone: str
     series: str
@@ -50,7 +50,7 @@ _decode_account = msgspec.json.Decoder(Account).decode
 
 
 def concerns_journal(fact: Fact) -> bool:
-    """Whether a fact may have rows, or affect later ones. Every published fact is checked, so it is cheap."""
+    """Return whether a fact may have rows or affect later ones. Runs for every fact, so must be cheap."""
     registration = fact.registration
     if registration is None:
         return fact.event_after is not None
@@ -72,7 +72,7 @@ def _joins_order(fact: Fact, registration: Registration) -> bool:
 
 
 class _Page:
-    """The states that some consecutive facts need, and the batch that they add."""
+    """The stored conversion state for a page of consecutive facts, and the batch built from them."""
 
     def __init__(self, stored: dict[str, bytes]) -> None:
         self.batch = JournalBatch()
@@ -110,7 +110,7 @@ class FactConverter:
         self._rebookings = rebookings
 
     async def convert(self, partition: int, facts: Sequence[NumberedFact]) -> JournalBatch:
-        """The batch of the facts that follow the partition's cursor and concern the journal."""
+        """Convert the relevant facts that follow the partition's cursor into a batch to store."""
         page = _Page(await self._store.states(partition, _subjects(numbered.fact for numbered in facts)))
         for numbered in facts:
             fact, registration = numbered.fact, numbered.fact.registration
@@ -164,7 +164,7 @@ def _subjects(facts: Iterable[Fact]) -> list[str]:
 
 
 def _currency(registration: Registration, page: _Page) -> str:
-    """A free seat may name any currency."""
+    """Return the registration's currency, preferring priced tickets: a free one may name any currency."""
     priced = (ticket.currency for ticket in registration.seats if ticket.price_minor)
     return next(priced, "") or page.terms(registration.event).currency or registration.seats[0].currency
 
@@ -174,7 +174,7 @@ def _day_of(fact: NumberedFact, terms: _EventTerms) -> str:
 
 
 def _account_after(registration: Registration, before: Account, terms: _EventTerms) -> Account:
-    """A seat keeps the VAT rates at which it was charged."""
+    """Return the account after a fact. Each ticket keeps the VAT rates at which it was charged."""
     if registration.is_practice:
         return _NOTHING
     if registration.account is not UNSET:
@@ -192,7 +192,7 @@ def _account_after(registration: Registration, before: Account, terms: _EventTer
 
 
 def _state_of(account: Account) -> bytes | None:
-    """References are left out, because organizers may have typed them."""
+    """Encode an account for storage, without references, which organizers may have typed."""
     if not account.charges and not account.payments:
         return None
     payments = tuple(replace(payment, reference="") for payment in account.payments)
@@ -201,7 +201,7 @@ def _state_of(account: Account) -> bytes | None:
 
 
 def _derived_entries(fact: Fact, before: Account, after: Account, today: str) -> tuple[Entry, ...]:
-    """A derived account shows only that money came or went. The fact says why."""
+    """Return the entries between two derived accounts, using the fact to tell why the money moved."""
     known = {payment.id for payment in before.payments}
     entries = []
     for entry in entries_between(before, after, today):

@@ -118,7 +118,7 @@ class ProviderRowPage(msgspec.Struct):
 
 @dataclass(slots=True)
 class _Line:
-    """The entries of one payment or refund, which has one for each seat. `row` and `entry` are the newest."""
+    """The sum of a payment's or refund's entries, one per ticket. `row` and `entry` are the newest."""
 
     row: JournalRow
     entry: Entry
@@ -163,7 +163,7 @@ class FinanceOperations:
         return JournalTotalList(list(items.values()))
 
     async def _add_late_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
-        """The money that the books have in another month than that of its day."""
+        """Add the amounts that count in a later month because their own month was already closed."""
         closed, month = await self._closings.load(selection.organizer), selection.month
         async for row, amount_minor in self._late_cash(selection, month, next_month(month)):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) != month:
@@ -175,7 +175,9 @@ class FinanceOperations:
     async def _late_cash(
         self, selection: MonthFilter, first: str, end: str
     ) -> AsyncIterator[tuple[JournalRow, int]]:
-        """The money that moved from month `first` until before `end`, and may have been recorded later."""
+        """Yield the cash rows dated from month `first` until before `end` that may have been recorded
+        later.
+        """
         since_ms = round(datetime.fromisoformat(f"{end}-01T00:00Z").timestamp() * 1000) - limits.DAY_MS
         days = RowFilter(selection.organizer, "", selection.events, first, end)
         async for row in self._journal.scan(days, RowPosition(since_ms, 0, 0, 0)):
@@ -235,7 +237,7 @@ class FinanceOperations:
     async def _lines(
         self, selection: MonthFilter, before: CashPosition | None, limit: int
     ) -> tuple[list[_Line], CashPosition | None]:
-        """A page, and the position of its last row if there are more."""
+        """Return a page of payments and refunds, and the position of its last row if more follow."""
         lines: dict[tuple[EntryKind, str, str], _Line] = {}
         while rows := await self._journal.cash_rows(selection, before, limits.JOURNAL_PAGE_ROWS):
             for row in rows:
@@ -270,7 +272,7 @@ class FinanceOperations:
         return None if person is None else person.name
 
     async def _total(self, currency: str, by_event: dict[str, Totals], language: str) -> JournalTotal:
-        """Nobody owes for a cancelled event, even before its accounts are settled."""
+        """Sum the totals of one currency. Nothing is due for a cancelled event, even before settlement."""
         amounts = []
         for event_id, totals in by_event.items():
             if (totals.due_minor or totals.refund_minor) and (event := await self._event(event_id)):
@@ -284,7 +286,7 @@ class FinanceOperations:
         return JournalTotal(currency, **total._asdict(), events=amounts[: limits.OPEN_AMOUNTS_LISTED])
 
     async def _event(self, event_id: str) -> Event | None:
-        """None if it was deleted."""
+        """Return the event, or None if it was deleted."""
         try:
             return (await self._event_cache.find(event_id)).event
         except Problem as problem:

@@ -38,25 +38,22 @@ Throttle = Callable[[], Awaitable[None]]
 
 
 class ChargeObserver(Protocol):
-    """Learns which orders were charged differently, for their invoices."""
+    """Is notified of orders whose charges have changed, so that their invoices can be updated."""
 
     async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
-        """Called at least once for each charge, before it is stored; again for all if the store is rebuilt.
+        """Handle changed charges. Called at least once before each is stored, and again on a rebuild.
 
-        It must not call `Journal.catch_up`, which waits for it.
+        Must not call `Journal.catch_up`, which would deadlock.
         """
         ...
 
     async def event_cancelled(self, organizer: str, event: str) -> None:
-        """Called in the same way for a cancelled event, whose unpaid charges are yet to be removed."""
+        """Handle a cancelled event whose unpaid charges are not yet removed. Called at least once."""
         ...
 
 
 class _Heard:
-    """The published facts after `after_seq` up to `last`, without a gap.
-
-    Only those that concern the journal are kept.
-    """
+    """A buffer of the published facts from after `after_seq` to `last` that concern the journal."""
 
     __slots__ = ("after_seq", "facts", "last")
 
@@ -70,7 +67,7 @@ class _Heard:
             self.after_seq = self.facts.popleft().seq
 
     def page_after(self, seq: int) -> tuple[list[NumberedFact], NumberedFact] | None:
-        """The next facts that concern the journal, and the last fact that they stand for; None if unheard."""
+        """Return the relevant facts after `seq` and the last fact covered, or None if not buffered."""
         self.drop_until(seq)
         if self.last is None or not self.after_seq <= seq < self.last.seq:
             return None
@@ -79,7 +76,7 @@ class _Heard:
 
 
 class _Role:
-    """Whether this process is a partition's writer. A new process is, until another one moves the cursor."""
+    """Tracks whether this process writes a partition, which it assumes until another moves the cursor."""
 
     def __init__(self) -> None:
         self.is_writer = True
@@ -92,14 +89,14 @@ class _Role:
         self.stored_seq = stored_seq
 
     def may_write(self, now_s: float) -> bool:
-        """To be called only while facts are waiting."""
+        """Return whether this process is the writer or may take over. Call only while facts are waiting."""
         if self.stalled_since_s is None:
             self.stalled_since_s = now_s
         return self.is_writer or now_s - self.stalled_since_s >= limits.JOURNAL_TAKEOVER_S
 
 
 class Journal:
-    """Readers call `catch_up` first, and then read. All methods may raise a `PortError`."""
+    """Writes and reads the journal. Call `catch_up` before reading. Methods may raise `PortError`."""
 
     def __init__(
         self,
@@ -122,7 +119,7 @@ class Journal:
         self._due = dict.fromkeys(range(partitions), clock.monotonic_s())
         """The partitions that the background task has to look at, and since when."""
         self._following_since_s: float | None = None
-        """The same time for the partition that it is working on."""
+        """Since when the partition that the background task is processing has been due."""
         self._verified: set[int] = set()
         """The partitions whose cursor is known to point into this ledger."""
         self._wake = asyncio.Event()
@@ -195,22 +192,22 @@ class Journal:
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Remember a published fact, so that it need not be read from the ledger."""
-        heard = self._heard[fact.partition]
-        if heard.last is None or fact.seq != heard.last.seq + 1:
-            heard.after_seq = fact.seq - 1
-            heard.facts.clear()
+        buffer = self._heard[fact.partition]
+        if buffer.last is None or fact.seq != buffer.last.seq + 1:
+            buffer.after_seq = fact.seq - 1
+            buffer.facts.clear()
             self._schedule(fact.partition)
-        heard.last = fact
+        buffer.last = fact
         if concerns_journal(fact.fact):
-            heard.facts.append(fact)
-            if len(heard.facts) > self._heard_max:
-                heard.drop_until(heard.facts[0].seq)
+            buffer.facts.append(fact)
+            if len(buffer.facts) > self._heard_max:
+                buffer.drop_until(buffer.facts[0].seq)
             self._schedule(fact.partition)
         elif not fact.seq % limits.JOURNAL_SKIPPED_FACTS_MAX:
             self._schedule(fact.partition)
 
     def reset_partition(self, partition: int) -> None:
-        """Published facts were lost."""
+        """Discard the partition's buffer because published facts were lost."""
         self._heard[partition] = _Heard()
         self._verified.discard(partition)
         self._schedule(partition)
@@ -289,7 +286,9 @@ class Journal:
             await pause()
 
     async def _verified_cursor(self, partition: int) -> Cursor:
-        """The cursor, after emptying the partition if the ledger was restored from an older backup."""
+        """Return the cursor, first resetting the partition if the ledger was restored from an older
+        backup.
+        """
         while True:
             cursor = (await self._store.cursors()).get(partition, Cursor())
             if partition in self._verified or await is_in_ledger(self._queries, partition, cursor):
@@ -302,7 +301,7 @@ class Journal:
                 self._heard[partition] = _Heard()
 
     async def _store_page(self, partition: int, cursor: Cursor) -> int | None:
-        """Returns the number of the last stored fact; None if another process was faster."""
+        """Store a page of facts. Return the last one's number, or None if another process was faster."""
         facts, last = self._heard[partition].page_after(cursor.seq) or await self._read(partition, cursor.seq)
         batch = await self._converter.convert(partition, facts)
         await self._notify(facts, batch.rows)
@@ -345,7 +344,7 @@ async def scan_rows(
 
 
 async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool:
-    """Whether the ledger has the very fact that a cursor points to."""
+    """Return whether the ledger contains exactly the fact that the cursor points to."""
     if not cursor.seq:
         return True
     return [cursor_at(fact) for fact in await queries.facts(partition, cursor.seq - 1, 1)] == [cursor]

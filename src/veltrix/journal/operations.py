@@ -99,7 +99,7 @@ class JournalOperations:
         return await self._page(RowFilter(key.organizer, order_id, key.events), query)
 
     async def _registrations(self, request: HttpRequest) -> list[tuple[Event, Registration]]:
-        """Those of the order in the path that the key may see. Raises `Problem` if there are none."""
+        """Return the order's registrations that the API key may see. Raises `Problem` if there are none."""
         key, order, visible = request.organizer_key, request.params["order"], []
         if not is_id(ORDER, order):
             raise Problem("unknown_order")
@@ -124,7 +124,7 @@ class JournalOperations:
 
 
 async def catch_up(journal: Journal) -> None:
-    """Raises `Problem` if that takes long, as it can while old data is converted."""
+    """Wait for the journal to catch up. Raises `Problem` on timeout, as while old data is converted."""
     try:
         async with asyncio.timeout(limits.WAIT_DEFAULT_S):
             await journal.catch_up()

@@ -18,8 +18,11 @@ from veltrix.records.store import RecordStore
 
 
 class ProviderRow(msgspec.Struct, frozen=True):
-    """`event` is empty unless the movement belongs to one of our payments. `is_adjustment`: the provider's
-    balance has this amount, but its transactions do not. The first such row is the opening balance."""
+    """A transaction at a payment provider. `event` is empty unless it belongs to a Veltrix payment.
+
+    `is_adjustment` marks an amount that is in the provider's balance but not in its transactions. The first
+    such row is the opening balance.
+    """
 
     provider: str
     movement: Movement
@@ -31,12 +34,12 @@ class ProviderRow(msgspec.Struct, frozen=True):
 
     @property
     def account_id(self) -> str:
-        """Rows of 0.9.0 know only their provider."""
+        """The provider account's id, or the provider's name for rows of release 0.9.0."""
         return self.account or self.provider
 
     @property
     def is_ours(self) -> bool:
-        """False for other shops' sales, top-ups and the like."""
+        """Whether the row is a Veltrix payment, a fee or a payout, unlike top-ups or other shops' sales."""
         return bool(self.event) or self.movement.kind in (MovementKind.FEE, MovementKind.PAYOUT)
 
     @property
@@ -49,13 +52,13 @@ class ProviderRow(msgspec.Struct, frozen=True):
 
 
 class ProviderRows:
-    """Records are `about` their month, and ordered by the provider's time."""
+    """Stores provider rows, indexed by month (`about`) and ordered by the provider's timestamp."""
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self.records = RecordStore(documents, signer, entropy, "provider_row", ProviderRow)
 
     async def append(self, organizer: str, rows: Iterable[ProviderRow]) -> None:
-        """Rows that are stored already are ignored."""
+        """Store the rows, ignoring those that already exist."""
         records = [
             self.records.new(
                 organizer,

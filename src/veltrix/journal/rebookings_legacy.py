@@ -1,8 +1,8 @@
-"""Recognizes the facts with which a rebooking job of the old kind moved money.
+"""Recognizes facts caused by the rebooking jobs of releases up to 0.7.0.
 
-Such a job debits each payment at the old occurrence and credits it at the new one, with commands that look
-like a reversal and a payment. Only their ids tell them apart, which derive from the job's id. This module
-repeats how releases up to 0.7.0 made both, so it never changes.
+Such a job debited each payment at the old occurrence and credited it at the new one, with commands that look
+like an ordinary reversal and payment. Only the command ids, which derive from the job id, identify them. This
+module reproduces how those releases computed both ids, so its logic must not change.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ class LegacyRebookings:
     async def _record_leading_to(
         self, organizer: str, registration: Registration
     ) -> Record[RebookingRecord] | None:
-        """Records are stored by the old registration. A job adds its record before it makes the new one."""
+        """Find the rebooking record that led to this new registration.
+
+        Records are keyed by the old registration, so this scans those created around the new one's decision.
+        """
         before = registration.decided_ms + limits.REBOOKING_RECORD_AFTER_MS, ""
         while before[0] >= registration.decided_ms - limits.REBOOKING_RECORD_BEFORE_MS:
             records = await self._records.page(organizer, _RECORDS_PER_PAGE, before=before)
@@ -66,15 +69,15 @@ class LegacyRebookings:
         return None
 
 
-def _job_id(same_digits: str) -> str:
-    return f"job_{same_digits.partition('_')[2]}"
+def _job_id(source_id: str) -> str:
+    return f"job_{source_id.partition('_')[2]}"
 
 
 def _attempts(record: Record[RebookingRecord], series: str) -> Iterator[str]:
     """The ids of the jobs that may have tried this rebooking."""
-    document, once = record.document, f"{record.id} {record.value.to}"
+    document, base_key = record.document, f"{record.id} {record.value.to}"
     for attempt in range(_ATTEMPTS):
-        key = f"{once} {attempt}" if attempt else once
+        key = f"{base_key} {attempt}" if attempt else base_key
         yield _job_id(command_id((document.organizer, "job", "series-date", document.event, series, key)))
 
 

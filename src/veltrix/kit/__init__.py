@@ -1,1 +1,1 @@
-"""What all pages are made of: macros, layouts, one stylesheet and one script."""
+"""The UI kit shared by all pages: macros, layouts, one stylesheet and one script."""

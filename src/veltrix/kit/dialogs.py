@@ -8,11 +8,11 @@ from typing import Final
 from veltrix.web.requests import HttpResponse
 
 DIALOG_HEADER: Final = b"veltrix-dialog"
-"""The request header by which the script makes itself known."""
+"""The header that marks a request as sent by the dialog script."""
 
 
 def expose_redirect(response: HttpResponse) -> HttpResponse:
-    """A redirect as 204 with its Location header, so that the script can send the browser there.
+    """Turn a redirect into a 204 with a Location header, so that the script can navigate there.
 
     `fetch` would follow it: the target would be loaded twice, lose its fragment, and fail on another site.
     """

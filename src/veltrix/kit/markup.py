@@ -47,7 +47,7 @@ ICONS: Final = {
     "wallet": "M5 5h14a2 2 0 0 1 2 2v10a2 2 0 0 1-2 2H5a2 2 0 0 1-2-2V7a2 2 0 0 1 2-2zM3 9h18"
     "M3 13h5.5c.7 2.6 6.3 2.6 7 0H21",
 }
-"""Paths on a grid of 24 by 24."""
+"""The SVG path of each icon, on a 24 by 24 grid."""
 
 
 def attributes(*groups: Mapping[str, object], **named: object) -> Markup:

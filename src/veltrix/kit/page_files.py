@@ -101,7 +101,7 @@ def _bundled_names(bundle: Bundle) -> Iterator[str]:
 
 
 def _bundle(bundle: Bundle, sources: Mapping[str, Traversable]) -> bytes:
-    """Its files export what the others use only for the linter's sake."""
+    """Concatenate a bundle's scripts, and strip the `export` keywords, which exist only for the linter."""
     scripts = (
         _script(sources[part])
         if isinstance(part, str)
@@ -113,7 +113,10 @@ def _bundle(bundle: Bundle, sources: Mapping[str, Traversable]) -> bytes:
 
 @cache
 def _kit_assets(package: str) -> Mapping[str, bytes]:
-    """A style sheet such as `50-money.console.css` is only for the package that it names."""
+    """Return the kit's assets for a package.
+
+    A stylesheet like `50-money.console.css` is included only for the package that it names.
+    """
     endings = ([".css"], [PurePath(package).suffix, ".css"])
     styles = {
         file.name: file

@@ -29,7 +29,7 @@ class Badge:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """Something is wrong, and `link` is the way out."""
+    """A message about a problem, with an optional link to resolve it."""
 
     title: str
     text: str = ""

@@ -1,6 +1,6 @@
-"""Where the seats of a plan are drawn, and the data of `seat_map.html`: a drawing, and lists of seats.
+"""Lays out a seating plan and provides the data for `seat_map.html`: a drawing and lists of seats.
 
-Whatever does not depend on the sale is computed once, so that a buyer's map only leaves out the taken seats.
+The layout is cached, so rendering a buyer's map only filters out taken seats. `spot` fields hold seat keys.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _COLOURS: Final = 6
 
 
 def area_class(hall: Hall, pool: str) -> str:
-    """Wheelchair spaces come last, so that adding one changes no other colour."""
+    """Return a price area's CSS class. Wheelchair spaces sort last, so they shift no other colour."""
     pools = sorted(hall.capacities, key=lambda other: other == WHEELCHAIR_POOL)
     return f"price-area-{pools.index(pool) % _COLOURS}"
 
@@ -45,10 +45,12 @@ class Drawing:
 
     @cached_property
     def dots(self) -> dict[str, str]:
-        """Each seat as a piece of an SVG path. That of a wheelchair space includes its companion seat."""
+        """The SVG path segment of each seat. A wheelchair space's segment includes its companion seat."""
         dots: dict[str, str] = {}
         for row, y in self.rows:
-            dots |= {seat.key: f"M{self.x(row, at)} {y}h0" for at, seat in enumerate(row.cells) if seat}
+            dots |= {
+                seat.key: f"M{self.x(row, position)} {y}h0" for position, seat in enumerate(row.cells) if seat
+            }
             for space, companion in row.companions().items():
                 dots[space.key] += dots.pop(companion.key)
         return dots
@@ -73,7 +75,10 @@ class MapTicket(NamedTuple):
 
 
 class SeatMap:
-    """Shows the named `part`, or else that of the first ticket. `paths` has SVG paths by their class."""
+    """A buyer's map of one part of the hall: the named `part`, or else the part with the first ticket.
+
+    `paths` maps CSS classes to SVG paths.
+    """
 
     def __init__(
         self, hall: Hall, taken: Set[str], tickets: Sequence[MapTicket], part: str, language: str
@@ -94,22 +99,24 @@ class SeatMap:
         self.paths["spots-mine"] = "".join(self.drawing.dots.get(ticket.spot, "") for ticket in tickets)
 
     def party_label(self, row: Row) -> str:
-        """Names several seats of the row, with a placeholder for their numbers."""
+        """Return the label for several seats in the row, with a placeholder for their numbers."""
         section = next((seat.section for seat in row.cells if seat), "")
         return row_label(section, row.name, max(2, len(self.tickets)), "{seats}", self._language)
 
     def options(self, ticket: MapTicket) -> Markup:
-        """The free seats of the ticket's price area in this part, and its own seat in any part."""
-        own, taken = ticket.spot, self._taken
-        options = _options(self.drawing, self._hall.spots[own].pool, self._language)
-        options = options | {own: self.drawing.option(own, self._language, selected=True)}
-        offered = [html for key, html in options.items() if key not in taken or key == own]
+        """Return `<option>`s for the ticket's current seat and the free seats of its price area in this
+        part.
+        """
+        current_seat, taken = ticket.spot, self._taken
+        options = _options(self.drawing, self._hall.spots[current_seat].pool, self._language)
+        options = options | {current_seat: self.drawing.option(current_seat, self._language, selected=True)}
+        offered = [html for key, html in options.items() if key not in taken or key == current_seat]
         return Markup("".join(offered))  # noqa: S704 - each option is escaped
 
 
 @lru_cache(maxsize=limits.HALLS_CACHED)
 def _parts(hall: Hall) -> dict[str, Drawing]:
-    """The sections by name, large ones cut into bands of rows."""
+    """Return a drawing of each section by name, splitting large sections into bands of rows."""
     parts = {}
     for section in hall.sections:
         size = max(1, limits.SEAT_MAP_CELLS_MAX // max(1, *(len(row.cells) for row in section.rows)))

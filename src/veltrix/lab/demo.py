@@ -52,7 +52,7 @@ PEOPLE: Final = 10_000
 _NOTICES_TIMEOUT_S: Final = 300.0
 _RUNS_KEPT: Final = 3
 _TIMEOUT_S: Final = 300.0
-"""Browsers wait as long for a slow or busy machine."""
+"""The browsers' request timeout, generous enough for a slow or busy machine."""
 _ORGANIZER: Final = "demo"
 _MARK: Final = "veltrix-demo"
 _EXIT_INTERRUPTED: Final = 130
@@ -60,7 +60,7 @@ _EXIT_INTERRUPTED: Final = 130
 
 @dataclass(slots=True)
 class DemoResult:
-    """The results of the demo. `load` is the whole report of the load, for programs."""
+    """The results of the demo. `load` is the load test's full JSON report."""
 
     report: LoadReport
     notices: dict[str, int]
@@ -96,17 +96,21 @@ def run_demo(
     directory: Path | None = None,
 ) -> int:
     """Run the demo and return the exit code. `keep` leaves the platform running until Ctrl-C."""
-    home = _fresh_directory(directory)
+    run_directory = _fresh_directory(directory)
     quiet = Console(quiet=True) if as_json else console
     platform: LocalPlatform | None = None
     try:
         with _interruptible():
-            _say(quiet, "Starting", f"veltrix serve, on a free port, with default settings; files in {home}")
+            _say(
+                quiet,
+                "Starting",
+                f"veltrix serve, on a free port, with default settings; files in {run_directory}",
+            )
             raise_file_limit()  # the platform inherits it, also where its own attempt is refused
-            platform = LocalPlatform.start(home)
+            platform = LocalPlatform.start(run_directory)
             _say(quiet, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
             result = _show(platform, people, quiet)
-            _print_end(result, platform, home, console, as_json=as_json, keep=keep)
+            _print_end(result, platform, run_directory, console, as_json=as_json, keep=keep)
             if keep:
                 _wait_until_interrupted(platform)
             return result.verdict.exit_code
@@ -117,8 +121,8 @@ def run_demo(
         failure = Verdict("FAIL", str(error))
         if as_json:
             sys.stdout.write(json.dumps({"verdict": "FAIL", "reason": str(error)}) + "\n")
-        elif platform is not None or (home / "serve.log").is_file():
-            console.print(Text(_log_tail(home)), style="dim")
+        elif platform is not None or (run_directory / "serve.log").is_file():
+            console.print(Text(_log_tail(run_directory)), style="dim")
         if not as_json:
             print_verdict(failure, console)
         return EXIT_UNUSABLE
@@ -183,30 +187,36 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
 
 def _audit(platform: LocalPlatform) -> dict[str, Any]:
     """Run `veltrix audit` while the platform serves."""
-    done = platform.ask("audit", "--json", check=False)
+    result = platform.ask("audit", "--json", check=False)
     try:
-        said: dict[str, Any] = json.loads(done.stdout)
+        audit: dict[str, Any] = json.loads(result.stdout)
     except ValueError:
-        return {"verdict": "no verdict", "reason": done.stderr.strip() or f"exit code {done.returncode}"}
-    return said
+        return {"verdict": "no verdict", "reason": result.stderr.strip() or f"exit code {result.returncode}"}
+    return audit
 
 
 async def _notices(
     platform: LocalPlatform, key: str, report: LoadReport, progress: ProgressListener
 ) -> dict[str, int]:
     http = HttpClient(Target.of(platform.url), key)
-    least = sum(debt.least for debt in expected_mails(report.history).values())
+    minimum = sum(expected.least for expected in expected_mails(report.history).values())
     try:
-        return await wait_for_notices(http, least, progress, _NOTICES_TIMEOUT_S)
+        return await wait_for_notices(http, minimum, progress, _NOTICES_TIMEOUT_S)
     finally:
         await http.close()
 
 
 def _print_end(
-    result: DemoResult, platform: LocalPlatform, home: Path, console: Console, *, as_json: bool, keep: bool
+    result: DemoResult,
+    platform: LocalPlatform,
+    run_directory: Path,
+    console: Console,
+    *,
+    as_json: bool,
+    keep: bool,
 ) -> None:
     if as_json:
-        sys.stdout.write(json.dumps(_as_json(result, home), indent=2) + "\n")
+        sys.stdout.write(json.dumps(_as_json(result, run_directory), indent=2) + "\n")
         return
     console.print()
     event = result.report.history.rules.event
@@ -224,19 +234,19 @@ def _print_end(
 
 def _sign_in_link(platform: LocalPlatform) -> str:
     """A link that signs in an owner of the demo's event."""
-    invited = ("--organizer", _ORGANIZER, "--name", "Demo", "--email", "demo@example.org")
-    made = platform.ask("member", "invite", *invited, "--json")
-    return platform.url + urlsplit(str(json.loads(made.stdout)["url"])).path
+    arguments = ("--organizer", _ORGANIZER, "--name", "Demo", "--email", "demo@example.org")
+    result = platform.ask("member", "invite", *arguments, "--json")
+    return platform.url + urlsplit(str(json.loads(result.stdout)["url"])).path
 
 
-def _as_json(result: DemoResult, home: Path) -> dict[str, Any]:
+def _as_json(result: DemoResult, run_directory: Path) -> dict[str, Any]:
     verdict = result.verdict
     return {
         "verdict": verdict.word,
         "reason": verdict.reason,
         "note": verdict.note,
         "exit_code": verdict.exit_code,
-        "directory": str(home),
+        "directory": str(run_directory),
         "notices": result.notices,
         "mails": result.mails,
         "last_mail_s": round(result.last_mail_s, 3),
@@ -246,8 +256,8 @@ def _as_json(result: DemoResult, home: Path) -> dict[str, Any]:
     }
 
 
-def _say(console: Console, what: str, text: str) -> None:
-    console.print(Text.assemble((f"{what:<10}", "bold"), text), soft_wrap=True)
+def _say(console: Console, label: str, text: str) -> None:
+    console.print(Text.assemble((f"{label:<10}", "bold"), text), soft_wrap=True)
 
 
 def _fresh_directory(parent: Path | None) -> Path:
@@ -256,28 +266,28 @@ def _fresh_directory(parent: Path | None) -> Path:
         state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
         parent = Path(state) / "veltrix" / "demo"
     parent.mkdir(parents=True, exist_ok=True)
-    ours = sorted(path.parent for path in parent.glob(f"*/{_MARK}"))
-    for old in ours[: max(0, len(ours) - _RUNS_KEPT + 1)]:
+    earlier_runs = sorted(path.parent for path in parent.glob(f"*/{_MARK}"))
+    for old in earlier_runs[: max(0, len(earlier_runs) - _RUNS_KEPT + 1)]:
         shutil.rmtree(old, ignore_errors=True)
     stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
-    home = parent / f"{stamp}-{os.getpid()}"
-    home.mkdir(mode=0o700)
-    (home / _MARK).touch()
-    return home
+    run_directory = parent / f"{stamp}-{os.getpid()}"
+    run_directory.mkdir(mode=0o700)
+    (run_directory / _MARK).touch()
+    return run_directory
 
 
-def _log_tail(home: Path) -> str:
-    log = home / "serve.log"
+def _log_tail(run_directory: Path) -> str:
+    log = run_directory / "serve.log"
     lines = log.read_text(encoding="utf-8", errors="replace").splitlines()[-25:] if log.is_file() else []
     return "\n".join([f"The end of {log}:", *lines])
 
 
 @contextmanager
 def _interruptible() -> Iterator[None]:
-    """Ctrl-C and SIGTERM end the block, so that the platform is stopped too.
+    """Turn Ctrl-C and SIGTERM into `KeyboardInterrupt`, so that the platform is stopped too.
 
-    Python drops what a signal handler raises within some of its own callbacks, for instance during an import.
-    Then the end of the block raises it.
+    Python discards exceptions raised inside some of its callbacks, such as during an import. In that case the
+    interrupt is raised again at the end of the block.
     """
     interrupted = False
 
@@ -286,14 +296,16 @@ def _interruptible() -> Iterator[None]:
         interrupted = True
         raise KeyboardInterrupt
 
-    numbers = [each for each in (signal.SIGINT, signal.SIGTERM) if signal.getsignal(each) != signal.SIG_IGN]
-    before = {number: signal.signal(number, interrupt) for number in numbers}
+    numbers = [
+        number for number in (signal.SIGINT, signal.SIGTERM) if signal.getsignal(number) != signal.SIG_IGN
+    ]
+    old_handlers = {number: signal.signal(number, interrupt) for number in numbers}
     try:
         yield
         if interrupted:
             raise KeyboardInterrupt
     finally:
-        for number, handler in before.items():
+        for number, handler in old_handlers.items():
             signal.signal(number, handler)
 
 
@@ -308,8 +320,7 @@ _LABEL_WIDTH: Final = 9
 
 
 def tell_story(report: BrowserReport, spool: Path, console: Console) -> None:
-    """Print one person's visit from the first request to the mail; if possible, of a party with tickets and
-    a name that many can read."""
+    """Print one visit from the first request to the mail, preferring one with tickets and an ASCII name."""
     attempts = {attempt.person: attempt for attempt in report.orders.history.attempts}
     visit = max(
         (visit for visit in report.visits if visit.log and visit.decision and visit.result in ORDERS),
@@ -333,8 +344,8 @@ def _answer(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
     answer, body = attempt.answer, json.loads(visit.decision)
     assert answer is not None
     yield "result", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"
-    seats = ", ".join(f"{ticket.number} ({ticket.category})" for ticket in answer.seats)
-    yield "", f"registration {answer.registration}, seats {seats}"
+    tickets = ", ".join(f"{ticket.number} ({ticket.category})" for ticket in answer.seats)
+    yield "", f"registration {answer.registration}, seats {tickets}"
     yield (
         "decided",
         f"at offset {answer.offset:,} of partition {answer.partition}: arrival {answer.arrival}, "

@@ -1,6 +1,6 @@
-"""`veltrix load --browsers`: many people buy a ticket on the pages, and what each of them sees is checked.
+"""`veltrix load --browsers`: simulates many people buying tickets on the pages, and checks what they see.
 
-`visit` says what a person and the pages' scripts do. `browser` does the rest of a browser's work, with what
-`pages` finds in the HTML. `crowd` lets everybody arrive, `checks` compares what they saw with the ledger, and
-`costs` measures the server. `command.execute` does it all.
+`visit` models a person and the page scripts, `browser` the browser, and `pages` parses the HTML. `crowd`
+schedules the visits, `checks` compares their results with the ledger, and `costs` measures the server. The
+entry point is `command.execute`.
 """

@@ -1,7 +1,6 @@
-"""What every browser does, whatever the site: it follows redirects, loads a page's files once, keeps cookies,
-and asks whether a page has changed when it reloads it.
+"""A simulated browser that follows redirects, caches assets, keeps cookies and revalidates on reload.
 
-It sends the requests for a page's files together over its one connection, as browsers do with HTTP/2.
+It pipelines the requests for a page's assets over one connection, to approximate HTTP/2.
 """
 
 from __future__ import annotations
@@ -52,12 +51,15 @@ class Step(StrEnum):
 
 
 class ErrorPage(Exception):
-    """A person would see an error, or a page without its files."""
+    """Raised when a person would see an error page, or a page without its assets."""
 
 
 @dataclass(slots=True)
 class Site:
-    """What all browsers share. Addresses at `origins` are ours. `before_request` may delay a request."""
+    """The site under test, shared by all browsers.
+
+    `origins` are its hosts; `before_request` may delay a request.
+    """
 
     network: Network
     host: str
@@ -133,7 +135,7 @@ class Browser:
         return await self._connection.event()
 
     async def load_files(self, step: Step, addresses: Sequence[str]) -> None:
-        """Load those that are not in the cache."""
+        """Load the assets that are not cached yet."""
         missing = [address for address in addresses if address not in self._files]
         if missing:
             for address, response in zip(
@@ -147,17 +149,16 @@ class Browser:
     async def request(
         self, step: Step, address: str, headers: str, form: str | None = None, language: str = ""
     ) -> Response:
-        """Send one request; with a form, a POST."""
+        """Send one request: a POST if `form` is given, otherwise a GET."""
         return (await self._exchange(step, (address,), headers, form, language))[0]
 
     def close(self) -> None:
-        """Close its connection."""
         if self._connection is not None:
             self._site.network.close(self._connection)
             self._connection = None
 
     async def _wait_while_busy(self, address: str, form: str | None, response: Response) -> Response:
-        """A waiting page is no error: it loads itself again, or resubmit.js submits its form."""
+        """Retry while the server returns a waiting page, as its Refresh header or resubmit.js would."""
         until_s = time.monotonic() + PATIENCE_S
         while (pause_s := _pause_s(response)) is not None:
             if time.monotonic() > until_s:
@@ -182,7 +183,7 @@ class Browser:
     async def _exchange(
         self, step: Step, addresses: Sequence[str], headers: str, form: str | None = None, language: str = ""
     ) -> list[Response]:
-        """As browsers do, send again if the server has closed a connection that was used before."""
+        """Send pipelined requests and return the responses, retrying if a reused connection was closed."""
         site, method, end = self._site, "GET", "\r\n"
         if site.before_request is not None:
             await site.before_request(step)

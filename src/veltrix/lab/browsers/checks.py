@@ -1,4 +1,4 @@
-"""Compares what people saw with the ledger. The usual checks get their orders as a history."""
+"""Compares what visitors saw with the ledger, and converts their orders for the invariant checks."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ _SOLD_OUT: Final = frozenset({Result.SOLD_OUT, Result.TOO_LATE})
 
 
 def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[Attempt, ...]:
-    """Return the orders whose decision is known or missing, in the order of sending.
+    """Return the orders whose decision is known or missing, in the order in which they were sent.
 
-    A page tells no position in the log, so for an order that only a page has answered, it is the ledger's.
+    HTML responses contain no log position, so for these the position is taken from the ledger.
     """
     rows = _by_person(ledger)
     attempts: list[Attempt] = []
@@ -48,13 +48,12 @@ def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[
 
 
 def failures(visits: Sequence[Visit], result: Result) -> Iterator[str]:
-    """Say what happened to each person with this result."""
+    """Return the failure detail of each visit with this result."""
     return (visit.detail for visit in visits if visit.result is result)
 
 
 def untrue_results(visits: Sequence[Visit], history: History) -> Iterator[str]:
-    """Whoever saw a ticket, a request to pay or the waitlist has that order, and whoever saw "sold out" has
-    none."""
+    """Report visitors whose result (ticket, payment request, waitlist, sold out) contradicts the ledger."""
     if history.ledger is None:
         return
     rows = _by_person(history.ledger)
@@ -69,8 +68,11 @@ def untrue_results(visits: Sequence[Visit], history: History) -> Iterator[str]:
 
 
 def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[str]:
-    """Nobody is told "sold out" while there is room. Nothing is given back in a run, so there is none at its
-    end either, and no order was accepted that was sent after a page had said so."""
+    """Report visitors who saw "sold out" while capacity was left.
+
+    Nothing is cancelled during a run. So after a correct "sold out", no capacity is left at the end and no
+    later order is accepted.
+    """
     if history.ledger is None or history.pools is None or not history.rules.exclusive:
         return
     rules, free = history.rules, {pool.key: pool.free for pool in history.pools}
@@ -79,13 +81,13 @@ def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[st
         (attempt.sent_ns for attempt in history.attempts if attempt.outcome is Outcome.ACCEPTED), default=0
     )
 
-    def has_room(categories: Sequence[str]) -> bool:
-        need = Counter(pool for category in categories for pool in rules.categories[category])
+    def has_room(ticket_types: Sequence[str]) -> bool:
+        need = Counter(pool for ticket_type in ticket_types for pool in rules.categories[ticket_type])
         if all(seats <= free[pool] for pool, seats in need.items()) and not waiting:
             return True
         return waiting < (rules.waitlist or 0) and all(rules.capacities[pool] >= need[pool] for pool in need)
 
-    has_any_room = any(has_room([category]) for category in rules.categories)
+    has_any_room = any(has_room([ticket_type]) for ticket_type in rules.categories)
     for visit in visits:
         if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_ns):
             yield "the page said “sold out” while there was room"

@@ -1,4 +1,4 @@
-"""`veltrix load --browsers`: publish events, let the crowd in, read the ledger, check, report."""
+"""`veltrix load --browsers`: publishes events, runs the visits, checks the ledger and prints a report."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _TAG_BYTES: Final = 3
 
 
 def run_browsers(options: BrowserOptions, console: Console) -> int:
-    """Run it, print the report, and return the exit code. Without a URL it starts a platform for the run."""
+    """Run the load test, print the report and return the exit code. Starts a platform if no URL is given."""
     try:
         with ExitStack() as stack:
             platform = None
@@ -86,9 +86,10 @@ async def execute(
     *,
     in_lockstep: bool = False,
 ) -> BrowserReport:
-    """Run it on the current loop. Raises `ClientError` if it cannot run at all.
+    """Run the load test on the current event loop. Raises `ClientError` if it cannot start.
 
-    The server is measured if it is this `platform`; `in_lockstep`, for each step. Times then mean nothing.
+    If `platform` is given, its resource use is measured. `in_lockstep` measures each step separately, which
+    makes the latencies meaningless.
     """
     load, progress = options.load, progress or NoProgress()
     targets = [Target.of(url) for url in (load.url, *load.also)]
@@ -96,24 +97,24 @@ async def execute(
     http = HttpClient(targets[0], load.api_key, load.timeout_s, tuple(targets[1:]), load.patience_s)
     try:
         events = await _events(options, http, tag)
-        entrances = [
+        resolved_targets = [
             await resolve(target) for target in ([Target.of(options.proxy)] if options.proxy else targets)
         ]
         meter = None
         if platform is not None and can_measure():
             meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.telling_s)
         lockstep = Lockstep(meter) if meter is not None and in_lockstep else None
-        crowd = Crowd(options, events, entrances, tag, lockstep)
+        crowd = Crowd(options, events, resolved_targets, tag, lockstep)
         with quiet_collector():
-            began_unix_s, own_s = time.time(), time.process_time()
-            server_s = meter.processes.cpu_s() if meter else 0.0
+            began_unix_s, generator_cpu_s = time.time(), time.process_time()
+            server_cpu_s = meter.processes.cpu_s() if meter else 0.0
             await crowd.run(progress)
-            own_s = time.process_time() - own_s
+            generator_cpu_s = time.process_time() - generator_cpu_s
         server = None
         if meter is not None:
-            server_s = await meter.cpu_s(mails_due(crowd.visits)) - server_s
+            server_cpu_s = await meter.cpu_s(mails_due(crowd.visits)) - server_cpu_s
             server = ServerUse(
-                server_s, meter.processes.peak_memory_bytes(), lockstep.cpu_s if lockstep else {}
+                server_cpu_s, meter.processes.peak_memory_bytes(), lockstep.cpu_s if lockstep else {}
             )
         await http.close()  # the server may have closed it meanwhile
         checked = [
@@ -122,8 +123,8 @@ async def execute(
         ]
     finally:
         await http.close()
-    orders = _orders(load, crowd, checked, events[0].title, tag, own_s, began_unix_s)
-    return BrowserReport(orders, crowd.visits, crowd.traffic, own_s, server)
+    orders = _orders(load, crowd, checked, events[0].title, tag, generator_cpu_s, began_unix_s)
+    return BrowserReport(orders, crowd.visits, crowd.traffic, generator_cpu_s, server)
 
 
 async def _events(options: BrowserOptions, http: HttpClient, tag: str) -> list[LoadEvent]:
@@ -142,7 +143,7 @@ async def _check(
         ledger = await read_ledger(http, event.rules.event) if load.api_key else None
         attempts = checks.attempts_of(visits, ledger)
         pools = await read_settled_pools(http, event.rules.event, attempts) if load.api_key else None
-    except ClientError as error:  # what people saw is worth telling
+    except ClientError as error:  # still report what the visitors saw
         attempts = checks.attempts_of(visits, ledger)
         unread.append(f"the ledger could not be compared: {error}")
     history = History(event.rules, attempts, ledger, pools)

@@ -33,8 +33,10 @@ class Tally:
 
 
 class Response:
-    """Names of `headers` are in lower case, and `body` is still compressed. A stream has no body: its events
-    come from the connection."""
+    """An HTTP response, with lower-case header names and a body that is still compressed.
+
+    An event stream has no body; read its events from the connection.
+    """
 
     __slots__ = ("body", "cookies", "headers", "is_stream", "status")
 
@@ -47,7 +49,7 @@ class Response:
 
 
 class Connection(asyncio.Protocol):
-    """`heard_s` is when it last sent or received something."""
+    """A client connection that supports pipelined requests and server-sent events."""
 
     def __init__(self) -> None:
         self.is_open = False
@@ -65,12 +67,12 @@ class Connection(asyncio.Protocol):
 
     @property
     def is_free(self) -> bool:
-        """Whether it can take a request."""
+        """Whether the connection can take a request."""
         return self.is_open and not self._is_streaming
 
     @property
     def is_waiting(self) -> bool:
-        """Whether somebody waits for the server."""
+        """Whether a caller is waiting for data from the server."""
         return self._waiter is not None
 
     def send(self, requests: bytes, tally: Tally) -> None:
@@ -100,7 +102,7 @@ class Connection(asyncio.Protocol):
                 raise ConnectionLost("the stream ended")
 
     def close(self, reason: str = "") -> None:
-        """Close it at once, without leaving a port in TIME_WAIT."""
+        """Abort the connection without leaving a port in TIME_WAIT."""
         self._reason = reason or self._reason
         self.is_open = False
         if self._transport is not None and not self._transport.is_closing():
@@ -123,7 +125,7 @@ class Connection(asyncio.Protocol):
     # Called by the event loop
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)  # uvloop's is none by inheritance
+        self._transport = cast(asyncio.Transport, transport)  # uvloop's transport is not a subclass
         self.is_open = True
 
     def data_received(self, data: bytes) -> None:
@@ -193,7 +195,7 @@ class Network:
         self._tls = ssl.create_default_context() if any(t.scheme == "https" for t in targets) else None
 
     def address(self, person: int) -> str:
-        """Return the address that this person has."""
+        """Return the person's IP address."""
         rest, third = divmod(person, 256)
         fourth, second = divmod(rest, 254)
         return f"{10 if self.is_forwarded else 127}.{1 + second}.{third}.{1 + fourth % 254}"
@@ -232,7 +234,7 @@ class Network:
 
 
 def _has_loopbacks() -> bool:
-    """Linux has all of 127.0.0.0/8, macOS only one address."""
+    """Return whether all of 127.0.0.0/8 can be bound, as on Linux. macOS has only one such address."""
     with socket.socket() as probe:
         try:
             probe.bind(("127.1.0.1", 0))

@@ -1,4 +1,4 @@
-"""Measures what people cost a server on this machine: in all, and for each step of their visits."""
+"""Measures the CPU time and memory that simulated visitors cost a local server, in total and per step."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ _AT_ONCE: Final = 100
 
 
 def can_measure() -> bool:
-    """Return whether this system tells the CPU time and memory of other processes. Linux does."""
+    """Return whether /proc reports the CPU time and memory of other processes, as on Linux."""
     return (_PROCESSES / "self" / "status").is_file()
 
 
 class ProcessTree:
-    """A process, and the descendants that it has now."""
+    """A snapshot of a process and its descendants."""
 
     def __init__(self, root: int) -> None:
         children = defaultdict(list)
         for path in _PROCESSES.glob("[0-9]*/stat"):
-            with suppress(OSError, IndexError):  # it has ended
+            with suppress(OSError, IndexError):  # the process has exited
                 children[int(path.read_text().rpartition(")")[2].split()[1])].append(int(path.parent.name))
         self._pids = [root]
         for pid in self._pids:
-            self._pids += children[pid]  # the loop goes on with them
+            self._pids += children[pid]  # the loop also visits the appended children
 
     def running(self, module: str) -> list[int]:
-        """Return the ids of those that were started with a module of this package."""
+        """Return the ids of the processes whose command line contains `module`."""
         pids = []
         for pid in self._pids:
             with suppress(OSError):
@@ -51,7 +51,7 @@ class ProcessTree:
         return pids
 
     def cpu_s(self, pids: Sequence[int] | None = None) -> float:
-        """Return the CPU time of all, or of these, in user and kernel mode."""
+        """Return the user and kernel CPU time of `pids`, by default of the whole tree."""
         total_s = 0.0
         for pid in self._pids if pids is None else pids:
             with suppress(OSError):
@@ -59,7 +59,7 @@ class ProcessTree:
         return total_s
 
     def peak_memory_bytes(self) -> int:
-        """Return the sum of the most resident memory that each has had since it started."""
+        """Return the sum of the processes' peak resident memory."""
         total = 0
         for pid in self._pids:
             with suppress(OSError):
@@ -68,7 +68,7 @@ class ProcessTree:
 
 
 class Meter:
-    """Reads a server's CPU time once it has written the mails that are due to `spool`."""
+    """Reads a server's CPU time after the server has written the expected mails to `spool`."""
 
     def __init__(self, processes: ProcessTree, spool: Path, timeout_s: float) -> None:
         self.processes = processes
@@ -77,7 +77,7 @@ class Meter:
         self._mails_before = self._mails()
 
     async def cpu_s(self, mails: int) -> float:
-        """Wait for this many mails since the meter was made, but no longer than its timeout."""
+        """Wait for this many new mails or the timeout, then return the server's CPU time."""
         deadline_s = time.monotonic() + self._timeout_s
         while mails and self._mails() < self._mails_before + mails and time.monotonic() < deadline_s:  # noqa: ASYNC110 - files have no event
             await asyncio.sleep(_POLL_S)
@@ -88,27 +88,29 @@ class Meter:
 
 
 async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout_s: float = 60.0) -> float:
-    """Return the CPU time of one GET request, of so many by 100 browsers. Raises `ErrorPage` and
-    `ConnectionLost`."""
-    target, left = Target.of(url), iter(range(count))
+    """Return the server's mean CPU time per GET request, over `count` requests by up to 100 browsers.
+
+    Raises `ErrorPage` and `ConnectionLost`.
+    """
+    target, remaining = Target.of(url), iter(range(count))
     site = Site(Network([target], timeout_s), target.authority, frozenset())
 
-    async def ask(person: int) -> None:
+    async def send_requests(person: int) -> None:
         with closing(Browser(site, person, "en-US,en;q=0.9", None)) as browser:
-            for _ in left:
+            for _ in remaining:
                 if (status := (await browser.fetch(Step.EVENT_PAGE, target.path)).status) != 200:
                     raise ErrorPage(f"{target.path}: {status}")
 
-    before_s, watching = processes.cpu_s(), asyncio.create_task(site.network.watch())
+    before_s, watchdog = processes.cpu_s(), asyncio.create_task(site.network.watch())
     try:
-        await asyncio.gather(*map(ask, range(min(count, _AT_ONCE))))
+        await asyncio.gather(*map(send_requests, range(min(count, _AT_ONCE))))
     finally:
-        watching.cancel()
+        watchdog.cancel()
     return (processes.cpu_s() - before_s) / count
 
 
 def mails_due(visits: Sequence[Visit]) -> int:
-    """Return how many people have an order, and so a mail. Whoever pays online gets it after the payment."""
+    """Return the number of expected mails: one per order, but for online payments only after payment."""
     return sum(
         visit.result in ORDERS or (b'"registration"' in visit.decision and b'"online"' not in visit.decision)
         for visit in visits
@@ -116,9 +118,9 @@ def mails_due(visits: Sequence[Visit]) -> int:
 
 
 class Lockstep:
-    """Lets everybody finish a step before anybody takes the next, some at a time, and so measures each alone.
+    """Makes all visitors finish a step before any takes the next, so that each step is measured alone.
 
-    `cpu_s` has the server's CPU time for each step. Mails count for the step that causes them.
+    `cpu_s` holds the server's CPU time per step. Mails count towards the step that causes them.
     """
 
     def __init__(self, meter: Meter, at_once: int = _AT_ONCE) -> None:
@@ -138,7 +140,7 @@ class Lockstep:
         await turn
 
     def leave(self) -> None:
-        """Somebody has finished a step."""
+        """Record that a visitor has finished a step, and admit the next visitor."""
         if self._admitted:
             self._admitted.popleft().set_result(None)
             return
@@ -155,13 +157,13 @@ class Lockstep:
             await self.measure(step, visits)
 
     async def measure(self, step: Step, visits: Sequence[Visit]) -> None:
-        """Let a step be taken, and note what it costs."""
+        """Run a step and record its CPU time."""
         before_s = self._meter.processes.cpu_s()
         await self.take(step)
         self.cpu_s[step] += await self._meter.cpu_s(mails_due(visits)) - before_s
 
     async def take(self, step: Step) -> None:
-        """Return when all who wait for a step have taken it."""
+        """Admit the visitors waiting for a step, and return when all of them have finished it."""
         self._admitted = self._waiting.pop(step)
         self._busy = min(self._at_once, len(self._admitted))
         self._is_quiet.clear()

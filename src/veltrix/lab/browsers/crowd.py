@@ -1,4 +1,4 @@
-"""Lets people arrive, as many at a time as the open-file limit allows."""
+"""Schedules and runs the simulated visits of a load test, as many at once as the open-file limit allows."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from veltrix.lab.load.plan import draw_schedule
 from veltrix.lab.load.progress import REFRESH_S, ProgressListener
 
 LOGGED: Final = 20
-"""So many of the first visits keep their requests."""
+"""The number of visits, from the first, that keep a log of their requests."""
 _BACKGROUND_CONNECTIONS: Final = 64
 _SLICE: Final = 200  # people who start before responses are read again
 _LANGUAGES: Final = (
@@ -41,10 +41,10 @@ _OTHER_CATEGORY: Final = 0.25
 
 
 class Crowd:
-    """All people of a run. `visits` has their results, and `traffic` their requests.
+    """All visitors of a run. `visits` holds their results, and `traffic` their request counts.
 
-    Whoever finds no free connection waits for one, and that counts as time until their result. Requests that
-    scripts make in the background share a few connections.
+    Time spent waiting for a free connection counts towards a visitor's latency. Background requests of page
+    scripts share a small pool of connections.
     """
 
     def __init__(
@@ -89,12 +89,12 @@ class Crowd:
 
     @property
     def reduced(self) -> str:
-        """Say how many could be there at a time, if people had to wait because of this machine's limit."""
+        """A note for the report if the open-file limit reduced the concurrency, otherwise ""."""
         is_limited = self._has_waited and self._most < self._wanted
         return f"{self._most:,} at a time, {OPEN_FILE_LIMIT}" if is_limited else ""
 
     async def run(self, progress: ProgressListener) -> None:
-        """Return when everybody has left."""
+        """Run all visits to completion."""
         progress.phase("browsing", len(self.visits))
         work = [self.network.watch(), self._report(progress)]
         work += [self._serve_background(number) for number in range(_BACKGROUND_CONNECTIONS)]
@@ -111,23 +111,23 @@ class Crowd:
         progress.reached(self._done)
 
     async def _admit(self, people: asyncio.TaskGroup) -> None:
-        room, start_ns = asyncio.Semaphore(self._most), time.monotonic_ns()
+        slots, start_ns = asyncio.Semaphore(self._most), time.monotonic_ns()
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
             if early_s > 0 or visit.number % _SLICE == 0:
                 await asyncio.sleep(max(early_s, 0.001))  # a loop's timer has 1 ms; a shorter one would spin
-            self._has_waited |= room.locked()
-            await room.acquire()
+            self._has_waited |= slots.locked()
+            await slots.acquire()
             visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
-            people.create_task(self._visit(visit, room))
+            people.create_task(self._visit(visit, slots))
 
-    async def _visit(self, visit: Visit, room: asyncio.Semaphore) -> None:
+    async def _visit(self, visit: Visit, slots: asyncio.Semaphore) -> None:
         await Visitor(
             visit, Browser(self._site, visit.number, visit.languages, visit.log), self._habits
         ).run()
         self._done += 1
         self._count_down()  # a visit that failed early must not block the others
-        room.release()
+        slots.release()
         if self._lockstep is not None:
             self._lockstep.leave()
 
@@ -145,7 +145,7 @@ class Crowd:
             self._background.put_nowait((step, address))
 
     async def _serve_background(self, number: int) -> None:
-        """Nobody sees it when one of these requests fails."""
+        """Send queued background requests. Failures are ignored, because a visitor would not see them."""
         browser = Browser(replace(self._site, before_request=None), number, _LANGUAGES[0], None)
         try:
             while True:
@@ -171,13 +171,18 @@ def _arrivals_ns(options: BrowserOptions) -> list[int]:
 def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) -> list[Visit]:
     random = Random(f"{options.load.seed}/people")  # noqa: S311 - a mix to be repeated, no secret
     weights = options.load.mix.party_weights
-    categories = [list(event.rules.categories) for event in events]
+    ticket_types = [list(event.rules.categories) for event in events]
     visits = []
-    for number, seats in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
-        event, offered = events[number % len(events)], categories[number % len(events)]
-        category = offered[-1] if random.random() < _OTHER_CATEGORY else offered[0]
+    for number, party_size in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
+        event, offered = events[number % len(events)], ticket_types[number % len(events)]
+        ticket_type = offered[-1] if random.random() < _OTHER_CATEGORY else offered[0]
         visit = Visit(
-            number, event, random.choice(_LANGUAGES), seats, category, random.random() < options.reloads
+            number,
+            event,
+            random.choice(_LANGUAGES),
+            party_size,
+            ticket_type,
+            random.random() < options.reloads,
         )
         visit.log = [] if number < LOGGED else None
         visits.append(visit)

@@ -16,13 +16,15 @@ _EVENTS_MAX: Final = 1_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrowserOptions:
-    """The people of `load` arrive at once, at random times within `over_s`, or by its schedule. They are
-    spread evenly over `events` new events, and need `typing_s` for the form. The share `reloads` is
-    impatient. Browsers connect to `proxy` if there is one; events and ledger are always at `load.url`.
+    """The options of `veltrix load --browsers`.
 
-    Of `load.mix` only the party sizes apply. With `wishes`, everybody chooses these seats on the map. `pay`
-    pays on a provider's page, and returns the URL to which the provider redirects. With `order_together`,
-    nobody orders until everybody has the form, as at the start of an announced sale.
+    Visitors arrive all at once, at random times within `over_s`, or on the schedule of `load`. They are
+    spread evenly over `events` new events, and take `typing_s` to fill in the form. `reloads` is the share
+    who reload pages. With `order_together`, nobody orders until everybody has the form, as at the start of an
+    announced sale. Of `load.mix`, only the party sizes apply.
+
+    Browsers connect through `proxy` if set; API calls always go to `load.url`. `wishes` are seats that every
+    visitor selects on the map. `pay` pays on a provider's page and returns the redirect URL.
     """
 
     load: LoadOptions
@@ -37,7 +39,7 @@ class BrowserOptions:
     pay: Callable[[str], Awaitable[str]] | None = None
 
     def __post_init__(self) -> None:
-        """Reject impossible numbers by name."""
+        """Raise `ValueError` for an invalid option."""
         if not 1 <= self.events <= _EVENTS_MAX:
             raise ValueError(f"events is {self.events}; use 1 to {_EVENTS_MAX:,}")
         if not 0.0 <= self.reloads <= 1.0:

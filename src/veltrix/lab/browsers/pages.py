@@ -1,6 +1,6 @@
-"""Finds in a page what a browser and a person need: its files, its form, and what it says.
+"""Extracts the assets, the checkout form and the order result from an HTML page.
 
-A few regular expressions do it, because the pages are ours. A page that many people get is read once.
+Regular expressions suffice because the markup is our own. Parsed public pages are cached.
 """
 
 from __future__ import annotations
@@ -58,11 +58,11 @@ ORDERS: Final = frozenset({Result.TICKET, Result.UNPAID, Result.WAITLIST})
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """The form of a step of the checkout.
+    """The form of a checkout step.
 
-    `values` is what it sends untouched. `empty` are the fields that somebody has to type in, with their type.
-    `quantities` are the fields for the number of tickets, with their maximum. `orders`: it is the last step.
-    `submitter` is the name and value of its button. `data` has the attributes for its script.
+    `values` are its default values. `empty` maps required empty fields to their input type, and `quantities`
+    maps ticket count fields to their maximum. `orders` is true if submitting places the order. `submitter` is
+    the name and value of the submit button, and `data` holds the form's attributes.
     """
 
     method: str
@@ -78,8 +78,10 @@ class Form:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """`form` is missing if nothing can be ordered. `refresh` is where the page leads after how many seconds;
-    without an address, to itself. `result` is set if the page tells one."""
+    """A parsed page. `form` is None if nothing can be ordered, and `result` if none is shown.
+
+    `refresh` is the delay in seconds and the URL of a meta refresh; an empty URL reloads the page.
+    """
 
     html: str
     language: str
@@ -100,12 +102,12 @@ class Page:
 
 
 def decoded(body: bytes, encoding: bytes) -> bytes:
-    """Undo a `Content-Encoding`."""
+    """Decode a body according to its `Content-Encoding`."""
     return _DECODERS[encoding](body)
 
 
 def read_page(body: bytes, encoding: bytes) -> Page:
-    """Read a page as it was received."""
+    """Decompress and parse a response body."""
     html = decoded(body, encoding).decode(errors="replace")
     head, _, content = html.partition("</head>")
     language = match[1] if (match := _LANGUAGE.search(head)) else ""
@@ -145,7 +147,7 @@ _files_of_head: Final = lru_cache(_PAGES_KEPT)(_files)
 
 
 def _result(content: str, language: str) -> Result | None:
-    """What a person reads: their tickets, the heading of their order, or the notice on an event's page."""
+    """Detect the visit's result from the tickets, the order heading or the event's notice."""
     text = texts(language, "pages")
     heading = match[1] if (match := _HEADING.search(content)) else ""
     if 'class="stubs"' in content:
@@ -194,7 +196,7 @@ def _form(content: str) -> Form | None:
 
 
 def _controls(html: str) -> Iterator[dict[str, str]]:
-    """Yield the attributes of each control. A list that needs a choice gets its first one."""
+    """Yield the attributes of each form control. A required `<select>` defaults to its first real option."""
     for match in _CONTROL.finditer(html):
         control = {"type": "submit" if match[1] == "button" else "text"} | _attributes(match[2])
         if match[1] == "select":

@@ -21,7 +21,7 @@ from veltrix.lab.load.report import Latency, LoadReport, Verdict
 
 @dataclass(frozen=True, slots=True)
 class ServerUse:
-    """What all processes of a server used until the last mail. `steps_cpu_s` is measured in lockstep only."""
+    """A server's resource use up to the last mail. `steps_cpu_s` is measured only in lockstep mode."""
 
     cpu_s: float
     peak_memory_bytes: int
@@ -30,7 +30,7 @@ class ServerUse:
 
 @dataclass(frozen=True, slots=True)
 class BrowserReport:
-    """`orders` has the decisions, the findings and the verdict; its history is that of the first event."""
+    """The results of a run. `orders` holds the findings, the verdict and the first event's history."""
 
     orders: LoadReport
     visits: Sequence[Visit]
@@ -45,11 +45,11 @@ class BrowserReport:
 
     @property
     def results(self) -> Counter[Result]:
-        """Return how many people saw what."""
+        """The number of visitors with each result."""
         return Counter(visit.result for visit in self.visits if visit.result is not None)
 
     def waited(self, result: Result | None = None) -> Latency | None:
-        """Return the time from arriving to seeing this result, or any."""
+        """Return the latency from arrival to seeing `result`, or to any result if None."""
         return Latency.of_ns(
             visit.seen_ns - visit.arrived_ns
             for visit in self.visits
@@ -70,20 +70,22 @@ class BrowserReport:
 
 def print_tables(report: BrowserReport, console: Console) -> None:
     """Print what people saw, their requests, and then the orders and findings."""
-    seen = _table("result", "count", "after p50", "p99", "max")
+    results_table = _table("result", "count", "after p50", "p99", "max")
     results = report.results
     for result in (result for result in Result if results[result]):
-        waited = report.waited(result)
-        times_ms = (waited.p50_ms, waited.p99_ms, waited.max_ms) if waited else ()
-        seen.add_row(result, f"{results[result]:,}", *(f"{time_ms / 1e3:.2f} s" for time_ms in times_ms))
-    seen.add_section()
+        latency = report.waited(result)
+        times_ms = (latency.p50_ms, latency.p99_ms, latency.max_ms) if latency else ()
+        results_table.add_row(
+            result, f"{results[result]:,}", *(f"{time_ms / 1e3:.2f} s" for time_ms in times_ms)
+        )
+    results_table.add_section()
     for name, value in _facts(report):
-        seen.add_row(name, value)
+        results_table.add_row(name, value)
     requests = _table("browser requests", "count", "received")
     for step in (step for step in Step if step in report.traffic):
         tally = report.traffic[step]
         requests.add_row(step, f"{tally.requests:,}", f"{tally.bytes / 1e3:,.0f} KB")
-    console.print(seen, "", requests, "")
+    console.print(results_table, "", requests, "")
     load_report.print_table(report.orders, console)
 
 
@@ -98,10 +100,10 @@ def _table(first: str, *numbers: str) -> Table:
 def _facts(report: BrowserReport) -> Iterator[tuple[str, str]]:
     tallies = report.traffic.values()
     answered = sum(bool(visit.seen_ns) for visit in report.visits)
-    for who, share in (("half", 0.5), ("all", 1.0)):
+    for label, share in (("half", 0.5), ("all", 1.0)):
         has_happened = answered >= share * len(report.visits)
         yield (
-            f"{who} saw their result after",
+            f"{label} saw their result after",
             f"{report.seen_after_s(share):.2f} s" if has_happened else "never",
         )
     yield "requests per person", f"{report.per_person(sum(tally.requests for tally in tallies)):.1f}"
@@ -113,7 +115,7 @@ def _facts(report: BrowserReport) -> Iterator[tuple[str, str]]:
 
 
 def as_json(report: BrowserReport) -> dict[str, Any]:
-    """Return the report of `veltrix load` for programs, with the further member `browsers`."""
+    """Return the JSON report of `veltrix load`, extended by the key `browsers`."""
     server = report.server
     browsers = {
         "events": list(dict.fromkeys(visit.event.rules.event for visit in report.visits)),

@@ -1,7 +1,7 @@
-"""One person's visit: what they do, and what the pages' scripts do for them.
+"""Simulates one visit: the actions of the person and of the page scripts.
 
-This is all that the load generator knows about the scripts; a comment names each one.
-tests/system/lab/browsers/test_real_browser.py compares it with Chromium.
+A comment names the script that each group of methods imitates. tests/system/lab/browsers/test_real_browser.py
+compares the simulation with Chromium.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000
 
 @dataclass(slots=True)
 class Visit:
-    """What somebody wants, and what came of it. Times are nanoseconds of the monotonic clock.
+    """The plan and the outcome of a visit. Times are nanoseconds of the monotonic clock.
 
-    `person`, `key` and `categories` are set once they order. `decision` is the JSON that the script received.
-    `detail` says what went wrong. Only a few visits keep a `log` of their requests. `provider_ns` has
-    the times of reaching and leaving the payment provider.
+    The visitor wants `seats` tickets of the ticket type `category`. `person`, `key` and `categories` are set
+    on ordering. `decision` is the JSON that the script received, and `detail` describes a failure. Only a few
+    visits keep a request `log`. `provider_ns` has the times of reaching and leaving the payment provider.
     """
 
     number: int
@@ -68,8 +68,11 @@ class Visit:
 
 @dataclass(frozen=True, slots=True)
 class Habits:
-    """What all people of a run share. `in_background` makes a request beside those of a browser; without it,
-    pages do not ask for the free seats."""
+    """The settings shared by all visitors of a run.
+
+    `in_background` queues a request on a separate connection; if it is None, pages do not poll for free
+    seats.
+    """
 
     tag: str
     random: Random
@@ -84,17 +87,17 @@ class Habits:
 class Visitor:
     """A person with a browser, who opens an event's page and tries to get tickets."""
 
-    def __init__(self, visit: Visit, browser: Browser, habits: Habits) -> None:
+    def __init__(self, visit: Visit, browser: Browser, settings: Habits) -> None:
         self._visit = visit
         self._browser = browser
-        self._habits = habits
+        self._habits = settings
         self._may_reload = visit.is_impatient
         self._seats_address = ""
         self._seats_timer: asyncio.TimerHandle | None = None
         self._seats_every_s = 0.0
 
     async def run(self) -> None:
-        """Make the visit, and note its result."""
+        """Run the visit and record its result."""
         visit = self._visit
         try:
             await self._browse()
@@ -109,8 +112,10 @@ class Visitor:
     # The person
 
     async def _browse(self) -> None:
-        """Do what each page asks for, until one tells the result. The impatient reload the first page, their
-        place in line, and "sold out"."""
+        """Follow the pages until one shows a result.
+
+        Impatient visitors reload the first page, their place in line, and a "sold out" page.
+        """
         visit, browser, code = self._visit, self._browser, self._habits.access_code
         page = await browser.open(
             Step.EVENT_PAGE, visit.event.path + (f"?{_encoded({'code': code})}" if code else "")
@@ -164,8 +169,8 @@ class Visitor:
         raise ErrorPage(f"a page that leads nowhere: {page.heading}")
 
     def _quantities(self, form: Form) -> dict[str, str]:
-        """Choose the wanted tickets, or else the first that can be had; as many as the form allows."""
-        available = [name for name, most in form.quantities.items() if most]
+        """Select the wanted ticket type, or else the first available, up to the form's maximum quantity."""
+        available = [name for name, maximum in form.quantities.items() if maximum]
         if not available:
             return {}
         wanted = f"n.{self._visit.category}"
@@ -174,9 +179,9 @@ class Visitor:
         return dict.fromkeys(form.quantities, "0") | {chosen: str(count)}
 
     def _fill_in(self, form: Form) -> dict[str, str]:
-        visit, habits = self._visit, self._habits
+        visit, settings = self._visit, self._habits
         if visit.person is None:
-            visit.person = draw_person(habits.random, visit.number, habits.tag, 1)
+            visit.person = draw_person(settings.random, visit.number, settings.tag, 1)
         person = visit.person
         typed = {
             name: person.email if kind == "email" else _ANSWERS.get(kind, person.name)
@@ -192,7 +197,7 @@ class Visitor:
     # checkout_base.js
 
     def _watch_seats(self, every_s: float) -> None:
-        """Ask for the free seats at this interval; with 0, no more."""
+        """Poll for free seats at this interval. An interval of 0 stops polling."""
         if every_s == self._seats_every_s or self._habits.in_background is None:
             return
         if self._seats_timer is not None:
@@ -240,49 +245,49 @@ class Visitor:
         if self._habits.before_order and not visit.ordered_ns:
             await self._habits.before_order()
         visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
-        answer = await self._send_patiently(page, form, values)
-        if "pools" in answer and answer["waiting"] < form.settings["waitlist"]:  # the page asks first
-            answer = await self._send_patiently(page, form, values | {"gets": "waitlist"})
+        reply = await self._send_patiently(page, form, values)
+        if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # the page asks first
+            reply = await self._send_patiently(page, form, values | {"gets": "waitlist"})
         self._watch_seats(0.0)
-        return await self._follow(page, form, values, answer)
+        return await self._follow(page, form, values, reply)
 
     async def _follow(
-        self, page: Page, form: Form, values: dict[str, str], answer: Mapping[str, Any]
+        self, page: Page, form: Form, values: dict[str, str], reply: Mapping[str, Any]
     ) -> Page | None:
         root, language = form.data["data-root"], page.language
-        if "registration" in answer:
-            order, own = answer["registration"], f"{root}r/{answer['link']}"
+        if "registration" in reply:
+            order, order_url = reply["registration"], f"{root}r/{reply['link']}"
             if order["status"] == "held" and (order.get("payment") or {}).get("method") == "online":
-                return await self._browser.open(Step.PAYMENT, f"{own}/checkout?lang={language}")
-            return await self._browser.open(Step.OWN_PAGE, f"{own}?lang={language}&done=register")
-        if "location" in answer:  # ticket_card.js, after a reload in line that shows no form any more
-            receipt = answer["location"].rpartition("/")[2]
+                return await self._browser.open(Step.PAYMENT, f"{order_url}/checkout?lang={language}")
+            return await self._browser.open(Step.OWN_PAGE, f"{order_url}?lang={language}&done=register")
+        if "location" in reply:  # ticket_card.js, after a reload in line that shows no form any more
+            receipt = reply["location"].rpartition("/")[2]
             return await self._browser.open(Step.LINE, f"{root}d/{receipt}?lang={language}")
-        if answer.get("refusal") in _SOLD_OUT:
+        if reply.get("refusal") in _SOLD_OUT:
             self._see(Result.TOO_LATE)
             return page
-        if "pools" in answer or answer.get("refusal") in ("price_refused", "category_not_on_sale"):
+        if "pools" in reply or reply.get("refusal") in ("price_refused", "category_not_on_sale"):
             self._visit.decision = b""
             return await self._browser.open(Step.FORM, form.action, _encoded(values))
-        raise ErrorPage(f"{Step.ORDER}: {answer.get('status')} {answer.get('type')}")
+        raise ErrorPage(f"{Step.ORDER}: {reply.get('status')} {reply.get('type')}")
 
     async def _send_patiently(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
-        """Send the order, and again with the same key while the server is away or overloaded."""
+        """Send the order, retrying with the same key while the server is unavailable or overloaded."""
         errors, until_s = 0, time.monotonic() + PATIENCE_S
         while True:
-            errors, after_s = errors + 1, 0.0
+            errors, retry_after_s = errors + 1, 0.0
             try:
-                answer, after_s = await self._send(page, form, values)
-                status = answer.get("status", 0)
-                errors = 0 if answer.get("type", "").endswith(_OUTAGES) else errors
+                reply, retry_after_s = await self._send(page, form, values)
+                status = reply.get("status", 0)
+                errors = 0 if reply.get("type", "").endswith(_OUTAGES) else errors
                 is_busy = status in (429, 503) and time.monotonic() < until_s
                 if not is_busy and (status < 500 or errors > _RETRIES):
-                    return answer
+                    return reply
             except ConnectionLost:
                 if errors > _RETRIES:
                     raise
             self._watch_seats(_SEATS_RARELY_S)
-            await asyncio.sleep(self._pause_s(after_s, errors))
+            await asyncio.sleep(self._pause_s(retry_after_s, errors))
 
     async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
         settings = form.settings
@@ -296,10 +301,10 @@ class Visitor:
         )
         if response.is_stream:
             return await self._wait_in_line({}), 0.0
-        answer = self._read(response)
+        reply = self._read(response)
         if response.status == 202:
-            return await self._stand_in_line(answer), 0.0
-        return answer, float(response.headers.get(b"retry-after", 0))
+            return await self._stand_in_line(reply), 0.0
+        return reply, float(response.headers.get(b"retry-after", 0))
 
     async def _wait_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
         """Read a stream of places in line, until the decision."""
@@ -330,17 +335,17 @@ class Visitor:
     async def _poll_decision(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
         errors, until_s = 0, time.monotonic() + PATIENCE_S
         while errors <= _RETRIES and time.monotonic() < until_s:
-            errors, after_s = errors + 1, 0.0
+            errors, retry_after_s = errors + 1, 0.0
             try:
                 response = await self._browser.fetch(Step.LINE, place["location"], "Prefer: wait=10\r\n")
-                answer, after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
-                if response.status == 202 or answer.get("type", "").endswith(_OUTAGES):
+                reply, retry_after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
+                if response.status == 202 or reply.get("type", "").endswith(_OUTAGES):
                     errors = 0
-                elif "decision" in answer:
-                    return answer
+                elif "decision" in reply:
+                    return reply
             except ConnectionLost:
                 pass
-            await asyncio.sleep(self._pause_s(after_s, errors))
+            await asyncio.sleep(self._pause_s(retry_after_s, errors))
         raise ErrorPage(f"{Step.LINE}: no decision")
 
     def _read(self, response: Response) -> Mapping[str, Any]:
@@ -349,10 +354,10 @@ class Visitor:
         return self._note_decision(decoded(response.body, response.headers.get(b"content-encoding", b"")))
 
     def _note_decision(self, body: bytes) -> Mapping[str, Any]:
-        answer: dict[str, Any] = json.loads(body)
-        if "decision" in answer:
+        reply: dict[str, Any] = json.loads(body)
+        if "decision" in reply:
             self._visit.decision, self._visit.decided_ns = body, time.monotonic_ns()
-        return answer
+        return reply
 
     # pay.js
 
@@ -392,7 +397,7 @@ class Visitor:
                 version = str(json.loads(data)["registration"]["version"])
 
     async def _stay_on_own_page(self, page: Page) -> None:
-        """Look at the order. The person leaves once its stream has said that the page is up to date."""
+        """View the order page, and leave after the first event of its stream."""
         person, browser = self._visit.person, self._browser
         if person is None or person.email not in page.html:
             raise ErrorPage("the page of somebody else's order")
@@ -412,5 +417,5 @@ _quoted: Final = lru_cache(1_024)(quote_plus)
 
 
 def _encoded(values: Mapping[str, str]) -> str:
-    """Like `urlencode`, but faster: most names and values are the same for everybody."""
+    """Encode form values like `urlencode`, with a cache, because most are the same for all visitors."""
     return "&".join([f"{_quoted(name)}={_quoted(value)}" for name, value in values.items()])

@@ -1,4 +1,4 @@
-"""Keeps measuring out of the way of real visitors: at low priority, and never during a rush."""
+"""Keeps calibration from disturbing real visitors: it runs at low priority and aborts under high load."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ _WATCH_S: Final = 1.0
 
 
 class RushError(Exception):
-    """The platform is busy."""
+    """Raised when the live platform is too busy for calibration."""
 
 
 class Activity(NamedTuple):
-    """The totals of the real platform at a time. Its CPU time shows visitors who only read pages."""
+    """A sample of the live platform's counters. CPU time also reveals visitors who only read pages."""
 
     at_s: float
     commands: int
@@ -46,9 +46,9 @@ ReadActivity = Callable[[], Awaitable[Activity]]
 
 
 def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
-    """Watch a platform's log, and its processes if they run here."""
+    """Return a function that samples a platform's log, and its processes if they run on this machine."""
     processes = ProcessTree(pid) if pid else None
-    # An old id may be another program's now, and the console starts this process as a child of the platform.
+    # A stale pid may have been reused, and the console starts this process as a child of the platform.
     pids = [other for other in processes.running("veltrix") if other != os.getpid()] if processes else []
 
     async def read() -> Activity:
@@ -61,7 +61,7 @@ def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
 async def unless_rush(
     read: ReadActivity, work: Callable[[], Coroutine[Any, Any, T]], every_s: float = _WATCH_S
 ) -> T:
-    """Work after a calm period. Raises `RushError` without one, and if a rush begins meanwhile."""
+    """Run `work` after one quiet interval. Raises `RushError` if the platform is or becomes busy."""
     last, task = await read(), None
     try:
         while task is None or not task.done():
@@ -78,7 +78,7 @@ async def unless_rush(
 
 
 async def measure_aside(people: int = PEOPLE) -> Costs:
-    """Measure on a platform with temporary data. This process keeps the low priority.
+    """Measure the costs on a temporary platform. Permanently lowers this process's priority.
 
     Raises `PlatformError` and `ClientError`.
     """
@@ -86,7 +86,7 @@ async def measure_aside(people: int = PEOPLE) -> Costs:
     with TemporaryDirectory(prefix="veltrix-plan-") as directory:
         platform = LocalPlatform.start(Path(directory), environment={"VELTRIX_HTTP_PROCESSES": "1"})
         try:
-            with suppress(OSError):  # where Linux shares time out by session, niceness counts within one only
+            with suppress(OSError):  # with Linux autogroups, niceness applies only within a session
                 Path(f"/proc/{platform.process.pid}/autogroup").write_text(str(_NICE), "ascii")  # noqa: ASYNC240 - not on a disk
             return await measure_costs(platform, platform.new_key("plan", ("write", "admin")), people)
         finally:

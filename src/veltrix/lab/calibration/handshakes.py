@@ -1,6 +1,6 @@
 """Measures the server's side of TLS handshakes with OpenSSL, in memory.
 
-The proxy that makes the real ones may have another library.
+This is an estimate: the proxy that terminates TLS in production may use another library.
 """
 
 from __future__ import annotations
@@ -25,14 +25,16 @@ _FLIGHTS: Final = 3
 
 
 def handshake_costs(directory: Path) -> dict[Tls, Cost]:
-    """Return the medians for keys on P-256 and of 2048 bits (RSA), which are written to `directory`.
+    """Return the median handshake cost for P-256 and RSA-2048 keys, which are written to `directory`.
 
-    They take turns, so that a change in the core's speed does not hide their difference.
+    The two key types alternate, so that a change in CPU speed does not hide their difference.
     """
     contexts = {tls: _contexts(tls, directory) for tls in (Tls.ECDSA, Tls.RSA)}
-    turns = [{tls: _handshake(*pair) for tls, pair in contexts.items()} for _ in range(_HANDSHAKES)]
+    samples = [{tls: _handshake(*pair) for tls, pair in contexts.items()} for _ in range(_HANDSHAKES)]
     return {
-        tls: Cost(sent_bytes=turns[0][tls].sent_bytes, proxy_s=median(turn[tls].proxy_s for turn in turns))
+        tls: Cost(
+            sent_bytes=samples[0][tls].sent_bytes, proxy_s=median(sample[tls].proxy_s for sample in samples)
+        )
         for tls in contexts
     }
 
@@ -58,7 +60,7 @@ def _handshake(server_context: ssl.SSLContext, client_context: ssl.SSLContext) -
         with suppress(ssl.SSLWantReadError):
             server.do_handshake()
         cost += Cost(sent_bytes=to_client.pending - unread, proxy_s=time.thread_time() - began_s)
-    assert server.version() is not None, "the handshake is complete"
+    assert server.version() is not None, "the handshake did not complete"
     return cost
 
 

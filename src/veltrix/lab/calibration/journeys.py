@@ -1,7 +1,7 @@
-"""Measures each step of a browser's journey in each kind of process, on a platform with data of its own.
+"""Measures the CPU cost of each step of a visit (journey) per kind of process, on a temporary platform.
 
-Small crowds take each step all at once. That gives the proportions, but steps cost more when they are mixed,
-so a few real rushes give the scale. Only CPU time counts, so other programs matter little.
+Small crowds take each step in lockstep, which gives the relative costs. Steps cost more when interleaved, so
+a few unsynchronized runs (rushes) give the scale. Only CPU time counts, so other programs matter little.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Usage:
 
 
 class _Steps(Lockstep):
-    """The totals of each step, and apart from them those of the mails, which wait for the step's end."""
+    """Records the cost of each step, and separately that of the mails sent after the step."""
 
     def __init__(self, usage: Usage, meter: Meter, people: int) -> None:
         super().__init__(meter, people)
@@ -82,7 +82,7 @@ class _Steps(Lockstep):
 
 @dataclass(frozen=True, slots=True)
 class _Journey:
-    """What a crowd's steps cost each person."""
+    """The cost per visitor of each step of a visit."""
 
     event: str
     steps: dict[Step, Cost]
@@ -96,7 +96,7 @@ class _Journey:
 async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE) -> Costs:
     """Measure on a new platform with one HTTP process. Raises `ClientError` if a visit fails."""
     people = min(people, (raise_file_limit() or 2 * people) // 2)
-    few, usage = max(1, people // 4), Usage(platform)
+    small_crowd, usage = max(1, people // 4), Usage(platform)
     load = LoadOptions(
         url=platform.url, api_key=key, capacity=_ENOUGH_SEATS, waitlist=None, pools=1, timeout_s=_TIMEOUT_S
     )
@@ -109,15 +109,21 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
 
     await start_test_mode(HttpClient(Target.of(platform.url), key))
     for payment in (Payment.FREE, Payment.DOOR, Payment.ONLINE):  # the first requests load code and templates
-        await journey(min(few, _PAYERS), payment)
+        await journey(min(small_crowd, _PAYERS), payment)
     idle_bytes = usage.processes.peak_memory_bytes()
     late = await journey(people, Payment.DOOR, seats=4)
     crowd_bytes = max(0, usage.processes.peak_memory_bytes() - idle_bytes)
-    sold_out = await journey(2 * few, Payment.DOOR, seats=0)
-    free, long = await journey(few, Payment.FREE), await journey(few, Payment.FREE, questions=_QUESTIONS)
-    paid, online = await journey(few, Payment.DOOR), await journey(min(few, _PAYERS), Payment.ONLINE)
+    sold_out = await journey(2 * small_crowd, Payment.DOOR, seats=0)
+    free, long_form = (
+        await journey(small_crowd, Payment.FREE),
+        await journey(small_crowd, Payment.FREE, questions=_QUESTIONS),
+    )
+    paid, online = (
+        await journey(small_crowd, Payment.DOOR),
+        await journey(min(small_crowd, _PAYERS), Payment.ONLINE),
+    )
     poll_s = await cpu_s_of_request(
-        usage.processes, f"{platform.url}/seats/{paid.event}", 2 * few, _TIMEOUT_S
+        usage.processes, f"{platform.url}/seats/{paid.event}", 2 * small_crowd, _TIMEOUT_S
     )
     handshakes = handshake_costs(platform.data.parent)
     costs = Costs(
@@ -130,7 +136,7 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         refusal=late.of(*_ORDER),
         free_order=free.of(*_ORDER),
         paid_order=paid.of(*_ORDER),
-        question=_excess(long.of(*_ORDER), free.of(*_ORDER)) * (1 / _QUESTIONS),
+        question=_excess(long_form.of(*_ORDER), free.of(*_ORDER)) * (1 / _QUESTIONS),
         ticket=(free.of(*_TICKET) + paid.of(*_TICKET)) * 0.5,
         online_payment=online.of(Step.PAYMENT),
         mail_s=(free.mail_s + paid.mail_s) / 2,
@@ -144,10 +150,10 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
 
 
 async def _scaled(costs: Costs, platform: LocalPlatform, usage: Usage, load: LoadOptions) -> Costs:
-    """Scale the steps so that they add up to what rushes for a free event take.
+    """Scale the step costs so that they add up to the measured cost of rushes for a free event.
 
-    The decider's stay: when it is the bottleneck, its batches are as large as in lockstep. What paid events
-    take beyond their steps are the `renderings`.
+    The decider's costs are not scaled: when it is the bottleneck, its batches are as large as in lockstep.
+    The extra cost of paid events is attributed to `renderings`.
     """
 
     async def rush(payment: Payment, events: int, seats_per_person: float) -> tuple[Cost, Cost]:
@@ -157,9 +163,9 @@ async def _scaled(costs: Costs, platform: LocalPlatform, usage: Usage, load: Loa
         crowd = await _crowd(platform, options, None)
         before = usage.read()
         await _run(crowd)
-        took = usage.since(before) * (1 / _BUSY_SHARE)
+        measured = usage.since(before) * (1 / _BUSY_SHARE)
         await meter.cpu_s(mails_due(crowd.visits))
-        return took, _sum_of_steps(costs, crowd, payment)
+        return measured, _sum_of_steps(costs, crowd, payment)
 
     free = [await rush(Payment.FREE, 1, seats) for seats in _SEATS_PER_PERSON]
     used, expected = (sum(totals, Cost()) for totals in zip(*free, strict=True))
@@ -187,7 +193,7 @@ def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
 
 
 async def _crowd(platform: LocalPlatform, options: BrowserOptions, steps: _Steps | None) -> Crowd:
-    """Publish the events, and return the people who will come for them."""
+    """Publish the events, and return the crowd that will visit them."""
     target, tag = Target.of(platform.url), secrets.token_hex(3)
     http = HttpClient(target, options.load.api_key, _TIMEOUT_S)
     try:
@@ -223,5 +229,5 @@ async def _journey(platform: LocalPlatform, usage: Usage, options: BrowserOption
 
 
 def _excess(cost: Cost, over: Cost) -> Cost:
-    """Return the difference, which noise must not make negative."""
+    """Return `cost` minus `over`, clamped at zero because of measurement noise."""
     return Cost(*(max(0.0, value) for value in astuple(cost + over * -1)))

@@ -1,4 +1,4 @@
-"""What this machine and its settings offer, within a container's limits, and what rehearsals have shown."""
+"""Collects inputs for capacity planning: this machine's resources, its settings and its recovery times."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _NODE_FAULTS: Final = ("postgres-node-kill", "host-cut", "host-deaf", "host-mute
 
 
 def machine_name() -> str:
-    """Return what the costs depend on. The host's name is left out: it changes with each container."""
+    """Describe the CPU and Python version. The host name is omitted: it changes with each container."""
     processor = platform.machine()
     with suppress(OSError):
         if match := _PROCESSOR.search(Path("/proc/cpuinfo").read_text("utf-8")):
@@ -39,7 +39,7 @@ def machine_name() -> str:
 
 
 def setup_of(config: Config) -> Setup:
-    """Return this machine with these settings. A cluster counts as one such node."""
+    """Return the `Setup` of this machine with this configuration. A cluster counts as one such node."""
     processes = http_processes_of(config.http)
     buyers_per_s = min(rate.buyers_per_s for rate in provider_rates(config).values())
     return Setup(
@@ -72,9 +72,9 @@ def measure_fsync_s(directory: Path) -> float:
 
 
 def recovery_in(directory: Path) -> Recovery:
-    """Return the longest pauses that were rehearsed with this test cluster, or else the published ones.
+    """Return the longest outages measured in this cluster's fault rehearsals, or the published defaults.
 
-    Raises `ValueError` if the results are damaged.
+    Raises `ValueError` if the results file is damaged.
     """
     try:
         results = [result for result in read_results(directory / RESULTS_FILE) if not result.error]

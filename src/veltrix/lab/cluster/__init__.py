@@ -1,1 +1,1 @@
-"""A local cluster of real engines and services on this machine."""
+"""Runs a cluster on this machine: the engines (Kafka, etcd, PostgreSQL) and Veltrix's services."""

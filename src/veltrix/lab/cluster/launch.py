@@ -1,4 +1,4 @@
-"""How each process of a cluster is started: its directory, configuration files and commands."""
+"""Prepares the directory, configuration files and command of each process in a local cluster."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_OUTSIDE: Final = Path("/var/tmp")  # noqa: S108 - of a name that is only this cluster's, owned by its user
+_OUTSIDE: Final = Path("/var/tmp")  # noqa: S108 - each cluster owns a uniquely named subdirectory
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Launch:
 
     command: Sequence[str]
     directory: Path
-    first: Sequence[Sequence[str]] = ()  # run one after the other before it, when there is no data yet
+    first: Sequence[Sequence[str]] = ()  # run in order before the first start
     environment: Mapping[str, str] = field(default_factory=dict)
     stop: signal.Signals = signal.SIGTERM
     patience_s: float = 20.0
@@ -113,8 +113,8 @@ class Launcher:
         write_private(directory, self.generator.kafka_files(node))
         configuration = directory / "server.properties"
         formatting = kafka.format_command(self.tools, configuration, cluster_id(self.plan.identity))
-        first = [] if (directory / "data" / "meta.properties").exists() else [formatting]
-        return Launch(kafka.start_command(self.tools, configuration), directory, first)
+        setup_commands = [] if (directory / "data" / "meta.properties").exists() else [formatting]
+        return Launch(kafka.start_command(self.tools, configuration), directory, setup_commands)
 
     def _etcd(self, node: Node) -> Launch:
         generator, directory = self.generator, self._directory_of(node)
@@ -126,14 +126,16 @@ class Launcher:
         return Launch(command, directory)
 
     def _postgres(self, node: Node) -> Launch:
-        it, account = self.generator.postgres_node(node), unprivileged()
-        hba = it.directory / "pg_hba.conf"
+        server, account = self.generator.postgres_node(node), unprivileged()
+        hba = server.directory / "pg_hba.conf"
         hba.write_text("\n".join([*postgres.trusted(self._networks()), ""]), encoding="utf-8")
         account.own(hba)
-        made = (it.data / "PG_VERSION").exists()
-        first = [] if made else [account.run(postgres.init_command(self.tools, it))]
-        command = account.run(postgres.start_command(self.tools, it, {"hba_file": str(hba)}))
-        return Launch(command, it.directory, first, self._environment(it.directory), signal.SIGINT)
+        is_initialized = (server.data / "PG_VERSION").exists()
+        setup_commands = [] if is_initialized else [account.run(postgres.init_command(self.tools, server))]
+        command = account.run(postgres.start_command(self.tools, server, {"hba_file": str(hba)}))
+        return Launch(
+            command, server.directory, setup_commands, self._environment(server.directory), signal.SIGINT
+        )
 
     def _patroni(self, node: Node) -> Launch:
         directory, account = self._directory_of(node), unprivileged()
@@ -146,7 +148,7 @@ class Launcher:
         return Launch(command, directory, (), self._environment(directory))
 
     def _service(self, node: Node) -> Launch:
-        where = self.directory / node.name
+        directory = self.directory / node.name
         command = [
             sys.executable,
             "-m",
@@ -154,9 +156,9 @@ class Launcher:
             "run",
             node.kind.value,
             "--config",
-            str(where / "veltrix.toml"),
+            str(directory / "veltrix.toml"),
         ]
-        return Launch(command, where, (), {**os.environ, **self.variables})
+        return Launch(command, directory, (), {**os.environ, **self.variables})
 
     def write_configuration(self) -> None:
         """Write the configuration of Veltrix's processes and commands."""
@@ -197,18 +199,18 @@ class Launcher:
         return [f"{self.plan.gateway}/24", f"{LOOPBACK}/32"]
 
     def _for_account(self, name: str, account: Account) -> Path:
-        """Return a directory that the account can write, outside of the cluster's if it cannot enter that."""
-        own = self.directory / name
-        if not own.exists():
+        """Return a directory that the account can write, in /var/tmp if it cannot enter the cluster's."""
+        directory = self.directory / name
+        if not directory.exists():
             if account.can_enter(self.directory):
-                own.mkdir(mode=0o700)
+                directory.mkdir(mode=0o700)
             else:
-                away = _OUTSIDE / f"veltrix-cluster-{self.plan.identity}"
-                away.mkdir(exist_ok=True, mode=0o755)
-                away.joinpath(name).mkdir(mode=0o700)
-                own.symlink_to(away / name)
-            account.own(own.resolve())
-        return own.resolve()
+                fallback = _OUTSIDE / f"veltrix-cluster-{self.plan.identity}"
+                fallback.mkdir(exist_ok=True, mode=0o755)
+                fallback.joinpath(name).mkdir(mode=0o700)
+                directory.symlink_to(fallback / name)
+            account.own(directory.resolve())
+        return directory.resolve()
 
     def outside(self) -> Path:
         """Return where data is stored that could not be in the cluster's directory."""
@@ -219,8 +221,7 @@ class Launcher:
 
 
 def run_first(launch: Launch, log: Path) -> None:
-    """Run the commands that come before a process. Their output goes to its log. Raises
-    `CalledProcessError`."""
+    """Run a process's setup commands, appending their output to `log`. Raises `CalledProcessError`."""
     log.parent.mkdir(parents=True, exist_ok=True)
     for command in launch.first:
         with log.open("ab") as output:

@@ -1,4 +1,7 @@
-"""A cluster on this machine: starts, stops, inspects it, and injects faults."""
+"""Starts, stops and inspects a cluster on this machine, and injects faults into it.
+
+The engines are Kafka, etcd and PostgreSQL. A test host is a network namespace that stands in for a machine.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ Tell = Callable[[str, int, int], None]
 
 
 class ClusterError(Exception):
-    """The cluster cannot do what was asked. The text says why, `remedy` what to do."""
+    """A cluster operation failed. `remedy` tells the user what to do."""
 
     def __init__(self, message: str, remedy: str = "") -> None:
         super().__init__(message)
@@ -70,7 +73,7 @@ def _end(processes: Sequence[Process]) -> None:
 
 
 def _silent(_: str, __: int, ___: int) -> None:
-    """Report nothing."""
+    """Discard a progress report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +95,9 @@ class LocalCluster:
         processing: int = 0,
         services: int = 0,
     ) -> tuple[LocalCluster, str]:
-        """Create a cluster without starting it. Also returns why it has no test hosts, if some were
-        requested."""
-        why = unavailable_reason() if hosts else ""
-        if hosts and not why:
+        """Create a cluster without starting it. Also return why requested test hosts are unavailable."""
+        reason = unavailable_reason() if hosts else ""
+        if hosts and not reason:
             plan = make_plan(profile, hosts, free_subnet(), processing=processing, services=services)
         else:
             plan = with_ports(make_plan(profile, 0, processing=processing, services=services), free_ports)
@@ -103,7 +105,7 @@ class LocalCluster:
         cluster.launcher.check()
         directory.mkdir(parents=True, exist_ok=True)
         plan.write(directory / PLAN_FILE)
-        return cluster, why
+        return cluster, reason
 
     @classmethod
     def open(cls, directory: Path, tools: Tools, profile: str | None = None, hosts: int = 0) -> LocalCluster:
@@ -122,24 +124,21 @@ class LocalCluster:
 
     @property
     def launcher(self) -> Launcher:
-        """Return what starts the processes."""
         return Launcher(self.plan, self.directory, self.tools, self.variables)
 
     @property
     def registry(self) -> Registry:
-        """Return the pid files and logs."""
         return Registry(self.directory)
 
     @property
     def network(self) -> Network:
-        """Return the test hosts."""
         return Network(self.plan)
 
     # Starting
 
     @contextmanager
     def alone(self) -> Iterator[None]:
-        """Keep a second command from starting or stopping the same cluster."""
+        """Hold a file lock that prevents concurrent commands from starting or stopping the cluster."""
         with (self.directory / "lock").open("w") as lock:
             try:
                 flock(lock, LOCK_EX | LOCK_NB)
@@ -150,7 +149,7 @@ class LocalCluster:
                 ) from None
             yield
 
-    def up(self, tell: Tell = _silent, *, engines_only: bool = False) -> None:
+    def up(self, on_progress: Tell = _silent, *, engines_only: bool = False) -> None:
         """Start everything that does not run, and wait until it is ready."""
         self.launcher.check()
         with self.alone():
@@ -158,16 +157,16 @@ class LocalCluster:
             self.launcher.write_configuration()
             engines = self.plan.of(*ENGINES)
             self.start(engines)
-            self.wait_ready(engines, tell)
+            self.wait_ready(engines, on_progress)
             self._prepare(*self.launcher.access_commands())
             if engines_only:
                 return
-            tell("preparing topics, roles and schemas", 0, 1)
+            on_progress("preparing topics, roles and schemas", 0, 1)
             self._prepare(self.launcher.prepare_command())
             # On shared cores, the brokers cannot finish the TLS handshakes of all services in time.
             for kinds in [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]:
                 self.start(self.plan.of(*kinds))
-                self.wait_ready(self.plan.of(*kinds), tell)
+                self.wait_ready(self.plan.of(*kinds), on_progress)
 
     def _network_up(self) -> None:
         try:
@@ -190,12 +189,12 @@ class LocalCluster:
                 raise ClusterError(f"preparing failed:\n{tail}", f"see {log}, and repeat veltrix cluster up")
 
     def start(self, nodes: Sequence[Node]) -> None:
-        """Start those nodes that do not run, in parallel, without waiting for them."""
-        waiting = [node for node in nodes if self.registry.find(node.name) is None]
-        if not waiting:
+        """Start the nodes that are not running, in parallel, without waiting until they are ready."""
+        stopped = [node for node in nodes if self.registry.find(node.name) is None]
+        if not stopped:
             return
-        with ThreadPoolExecutor(len(waiting)) as pool:
-            list(pool.map(self._start, waiting))
+        with ThreadPoolExecutor(len(stopped)) as pool:
+            list(pool.map(self._start, stopped))
 
     def _start(self, node: Node) -> None:
         launch = self.launcher.launch(node)
@@ -208,69 +207,77 @@ class LocalCluster:
                 node.name, inside, launch.directory, launch.environment, niceness=self.plan.niceness(node)
             )
         except (OSError, subprocess.CalledProcessError) as error:
-            told = f"{node.name} cannot be started: {error}\n{self.registry.log_tail(node.name)}"
-            raise ClusterError(told, f"see {self.registry.log(node.name)}") from error
+            message = f"{node.name} cannot be started: {error}\n{self.registry.log_tail(node.name)}"
+            raise ClusterError(message, f"see {self.registry.log(node.name)}") from error
 
-    def wait_ready(self, nodes: Sequence[Node], tell: Tell = _silent, timeout_s: float = READY_S) -> None:
-        """Wait until all of them are ready."""
+    def wait_ready(
+        self, nodes: Sequence[Node], on_progress: Tell = _silent, timeout_s: float = READY_S
+    ) -> None:
+        """Wait until the nodes are ready. Raises `ClusterError` if one exits or times out."""
         deadline_s = time.monotonic() + timeout_s
         while True:
             ready, reasons = self._ready(nodes)
-            late = [node for node in nodes if node.name not in ready]
-            waiting = ", ".join(node.name for node in late)
-            if reason := next((reasons[node.name] for node in late if node.name in reasons), ""):
+            pending = [node for node in nodes if node.name not in ready]
+            waiting = ", ".join(node.name for node in pending)
+            if reason := next((reasons[node.name] for node in pending if node.name in reasons), ""):
                 waiting = f"{waiting}: {reason}"
-            tell(f"waiting for {waiting}" if late else "ready", len(ready), len(nodes))
-            if not late:
+            on_progress(f"waiting for {waiting}" if pending else "ready", len(ready), len(nodes))
+            if not pending:
                 return
-            ended = [node for node in late if self.registry.find(node.name) is None]
+            ended = [node for node in pending if self.registry.find(node.name) is None]
             if ended or time.monotonic() > deadline_s:
-                node = (ended or late)[0]
-                what = "ended" if ended else f"is not ready after {timeout_s:.0f} s"
-                if why := reasons.get(node.name):
-                    raise ClusterError(f"{node.name} {what}: {why}", f"see {self.registry.log(node.name)}")
-                words = self.registry.log_tail(node.name)
-                raise ClusterError(f"{node.name} {what}:\n{words}", f"see {self.registry.log(node.name)}")
+                node = (ended or pending)[0]
+                failure = "ended" if ended else f"is not ready after {timeout_s:.0f} s"
+                if cause := reasons.get(node.name):
+                    raise ClusterError(
+                        f"{node.name} {failure}: {cause}", f"see {self.registry.log(node.name)}"
+                    )
+                log_tail = self.registry.log_tail(node.name)
+                raise ClusterError(
+                    f"{node.name} {failure}:\n{log_tail}", f"see {self.registry.log(node.name)}"
+                )
             time.sleep(_POLL_S)
 
     def _ready(self, nodes: Sequence[Node]) -> tuple[set[str], dict[str, str]]:
         """Return the names of ready nodes, and why others are not, if they say so. PostgreSQL is ready only
         with a synchronous standby."""
-        seen = probes.probe(self.launcher, nodes)
-        ready = {name for name, answer in seen.items() if answer.ready}
+        results = probes.probe(self.launcher, nodes)
+        ready = {name for name, result in results.items() if result.ready}
         databases = self.plan.of(Kind.POSTGRES)
         if self.plan.under_patroni and {node.name for node in databases} <= ready:
-            roles = [seen[node.name].role for node in databases]
+            roles = [results[node.name].role for node in databases]
             if "primary" not in roles or "synchronous standby" not in roles:
                 ready -= {node.name for node in databases}
-        return ready, {name: answer.why for name, answer in seen.items() if answer.why}
+        return ready, {name: result.why for name, result in results.items() if result.why}
 
-    # Looking
+    # Inspection
 
     def status(self, nodes: Sequence[Node] | None = None) -> list[Status]:
         """Return the current state of the nodes."""
         nodes = self.plan.nodes if nodes is None else nodes
         running = {node.name: self.registry.find(node.name) for node in nodes}
-        seen = probes.probe(self.launcher, [node for node in nodes if running[node.name]])
+        results = probes.probe(self.launcher, [node for node in nodes if running[node.name]])
         networks = {host.name: self.network.state(host.name) for host in self.plan.hosts}
-        shown = []
+        statuses = []
         for node in nodes:
             process = running[node.name]
-            answer = seen.get(node.name, probes.SILENT)
+            result = results.get(node.name, probes.SILENT)
             network = networks.get(node.host, "")
-            state = self._state(node, process, answer)
+            state = self._state(node, process, result)
             if state == "starting" and network not in ("", "delayed"):
                 state = "unreachable"
-            role = answer.role if process else ""
-            shown.append(Status(node, process.pid if process else None, state, role, answer.leads, network))
-        return shown
+            role = result.role if process else ""
+            statuses.append(
+                Status(node, process.pid if process else None, state, role, result.leads, network)
+            )
+        return statuses
 
-    def _state(self, node: Node, process: Process | None, answer: probes.ProbeResult) -> str:
+    def _state(self, node: Node, process: Process | None, result: probes.ProbeResult) -> str:
         if process is None:
             return "dead" if self.registry.expected(node.name) else "down"
         if process.state == "paused":
             return "paused"
-        return "ready" if answer.ready else "not ready" if answer.role else "starting"
+        return "ready" if result.ready else "not ready" if result.role else "starting"
 
     def leader_of(self, kind: Kind) -> Node | None:
         """Return an engine's leader: etcd's leader, Kafka's controller, the primary."""
@@ -286,37 +293,37 @@ class LocalCluster:
     def processes(self, node: Node) -> list[Process]:
         """Return all processes of a node. For PostgreSQL: the agent, the server and its children."""
         process = self.registry.find(node.name)
-        found = [process] if process else []
+        processes = [process] if process else []
         if node.kind is Kind.POSTGRES:
-            roots = [*found, *filter(None, [self.postmaster(node)])]
-            found = list(dict.fromkeys(member for root in roots for member in process_tree(root)))
-        return found
+            roots = [*processes, *filter(None, [self.postmaster(node)])]
+            processes = list(dict.fromkeys(member for root in roots for member in process_tree(root)))
+        return processes
 
     def postmaster(self, node: Node) -> Process | None:
         """Return the server process of a PostgreSQL node, if it runs. Its pid file may be outdated."""
-        it = self.launcher.generator.postgres_node(node)
-        pid = postmaster_pid(it)
+        server = self.launcher.generator.postgres_node(node)
+        pid = postmaster_pid(server)
         process = find(pid) if pid else None
         if process is None:
             return None
         with suppress(OSError):
-            if Path(f"/proc/{process.pid}/cwd").resolve() != it.data.resolve():
-                return None  # the id belongs to somebody else by now
+            if Path(f"/proc/{process.pid}/cwd").resolve() != server.data.resolve():
+                return None  # the pid has been reused
         return process
 
     def kill(self, nodes: Sequence[Node]) -> None:
-        """Kill them all at once (SIGKILL), before any can react, like a power cut."""
+        """Kill all processes of the nodes at once (SIGKILL), like a power cut."""
         _end([process for node in nodes for process in self.processes(node)])
 
     def kill_server(self, node: Node) -> None:
-        """Kill the server of a PostgreSQL node; its agent must notice."""
+        """Kill only the server of a PostgreSQL node, leaving its Patroni agent to notice."""
         server = self.postmaster(node)
         if server is None:
             raise ClusterError(f"the server of {node.name} does not run")
         _end([server])
 
     def pause(self, nodes: Sequence[Node]) -> None:
-        """Pause them (SIGSTOP)."""
+        """Pause the nodes (SIGSTOP)."""
         for node in nodes:
             for process in self.processes(node):
                 process.send(signal.SIGSTOP)
@@ -327,17 +334,17 @@ class LocalCluster:
             for process in self.processes(node):
                 process.send(signal.SIGCONT)
 
-    def restart(self, nodes: Sequence[Node], tell: Tell = _silent) -> None:
-        """Stop them gracefully and start them again. Dead ones are only started."""
+    def restart(self, nodes: Sequence[Node], on_progress: Tell = _silent) -> None:
+        """Stop the nodes gracefully if they are running, and start them again."""
         with self.alone():
             self.stop(nodes)
             self.start(nodes)
-            self.wait_ready(nodes, tell)
+            self.wait_ready(nodes, on_progress)
 
-    def cut(self, host: str, way: Direction = Direction.BOTH) -> None:
+    def cut(self, host: str, direction: Direction = Direction.BOTH) -> None:
         """Cut a test host off the network."""
         self.heal([host])
-        self._on_network(lambda: self.network.cut(host, way))
+        self._on_network(lambda: self.network.cut(host, direction))
 
     def delay(self, host: str, delay_ms: int) -> None:
         """Delay everything that a test host sends and receives."""
@@ -368,8 +375,7 @@ class LocalCluster:
     # Stopping
 
     def stop(self, nodes: Sequence[Node]) -> None:
-        """Stop them gracefully: services first, beginning with registration, then the engines with etcd
-        last."""
+        """Stop the nodes gracefully: services first (registration before the others), and etcd last."""
         order = [*reversed(SERVICES), Kind.KAFKA, Kind.POSTGRES, Kind.ETCD]
         for kind in order:
             self._stop_together([node for node in nodes if node.kind is kind])
@@ -377,15 +383,15 @@ class LocalCluster:
     def _stop_together(self, nodes: Sequence[Node]) -> None:
         if not nodes:
             return
-        self.resume(nodes)  # who is paused hears nothing
+        self.resume(nodes)  # a paused process cannot handle signals
         agents = {node.name: self.registry.find(node.name) for node in nodes}
-        is_sold_individually = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
-        number = signal.SIGINT if is_sold_individually else signal.SIGTERM
-        stop_all([agent for agent in agents.values() if agent], number, STOP_S)
+        is_standalone_postgres = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
+        stop_signal = signal.SIGINT if is_standalone_postgres else signal.SIGTERM
+        stop_all([agent for agent in agents.values() if agent], stop_signal, STOP_S)
         for node in nodes:
             self.registry.forget(node.name)
             if node.kind is Kind.POSTGRES and (server := self.postmaster(node)):
-                stop_all([server], signal.SIGINT, STOP_S)  # its agent was gone before
+                stop_all([server], signal.SIGINT, STOP_S)  # the server has outlived its agent
 
     def down(self) -> None:
         """Stop everything and remove the test hosts. The data stays."""

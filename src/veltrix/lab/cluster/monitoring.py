@@ -87,24 +87,24 @@ class Monitoring:
         """Return the directory for configuration and data."""
         return self.cluster.directory / _DIRECTORY
 
-    def up(self, tell: Tell) -> list[str]:
-        """Start what is installed and does not run, and wait until it answers. Return what went wrong."""
+    def up(self, on_progress: Tell) -> list[str]:
+        """Start the installed programs, wait until they are ready, and return any error messages."""
         with self.cluster.alone():
             programs = self._programs()
             ports = self._ports()
             self._write(ports, programs)
-            wrong = [] if programs[PROMETHEUS] else [f"Prometheus is not installed; {INSTALL}"]
+            problems = [] if programs[PROMETHEUS] else [f"Prometheus is not installed; {INSTALL}"]
             started = [(name, program) for name, program in programs.items() if program]
             for name, program in started:
                 if self.cluster.registry.find(name) is None:
                     self._start(name, program, ports[name])
             for number, (name, _) in enumerate(started):
-                tell(f"waiting for {name}", number, len(started))
-                wrong += self._wait(name, ports[name])
-        return wrong
+                on_progress(f"waiting for {name}", number, len(started))
+                problems += self._wait(name, ports[name])
+        return problems
 
     def down(self) -> None:
-        """Stop all of them. The data stays."""
+        """Stop all monitoring programs, keeping their data."""
         registry = self.cluster.registry
         running = [registry.find(name) for name in WATCHERS]
         stop_all([process for process in running if process], signal.SIGTERM, STOP_S)
@@ -112,17 +112,17 @@ class Monitoring:
             registry.forget(name)
 
     def remove(self) -> None:
-        """Delete their data."""
+        """Delete the monitoring data and configuration."""
         shutil.rmtree(self.directory, ignore_errors=True)
         (self.cluster.directory / _PORTS_FILE).unlink(missing_ok=True)
 
     def status(self) -> list[MonitorStatus]:
-        """Return their current state; empty if none was ever started."""
-        kept = self._kept_ports()
-        if not kept:
+        """Return the state of each program, or an empty list if none was ever started."""
+        ports = self._kept_ports()
+        if not ports:
             return []
         programs = self._programs()
-        return [self._look(name, kept[name], bool(programs.get(name))) for name in WATCHERS]
+        return [self._look(name, ports[name], bool(programs.get(name))) for name in WATCHERS]
 
     def _look(self, name: str, port: int, installed: bool) -> MonitorStatus:
         process = self.cluster.registry.find(name)
@@ -143,78 +143,78 @@ class Monitoring:
 
     def _kept_ports(self) -> dict[str, int]:
         try:
-            kept = json.loads((self.cluster.directory / _PORTS_FILE).read_text(encoding="utf-8"))
-            return {name: int(kept[name]) for name in WATCHERS}
+            ports = json.loads((self.cluster.directory / _PORTS_FILE).read_text(encoding="utf-8"))
+            return {name: int(ports[name]) for name in WATCHERS}
         except (OSError, ValueError, KeyError, TypeError):
             return {}
 
     def _ports(self) -> dict[str, int]:
-        """Return their ports. They stay the same for the life of the cluster, so that bookmarks work."""
-        kept = self._kept_ports()
-        if not kept:
-            kept = dict(zip(WATCHERS, free_ports(len(WATCHERS)), strict=True))
-            (self.cluster.directory / _PORTS_FILE).write_text(json.dumps(kept) + "\n", encoding="utf-8")
-        return kept
+        """Return each program's port. Ports are saved for the life of the cluster, so that bookmarks work."""
+        ports = self._kept_ports()
+        if not ports:
+            ports = dict(zip(WATCHERS, free_ports(len(WATCHERS)), strict=True))
+            (self.cluster.directory / _PORTS_FILE).write_text(json.dumps(ports) + "\n", encoding="utf-8")
+        return ports
 
     def _write(self, ports: Mapping[str, int], programs: Mapping[str, Path | None]) -> None:
         site = self.cluster.plan.endpoints(Kind.REGISTRATION, "http")[0]
         runbooks = f"http://{site}/docs/runbooks.md"
-        where = self.directory
+        directory = self.directory
         alertmanagers = [f"{LOOPBACK}:{ports[ALERTMANAGER]}"] if programs.get(ALERTMANAGER) else []
-        rules = where / "veltrix.rules.yml"
-        silent = [{"name": "nobody"}]
-        written = {
+        rules = directory / "veltrix.rules.yml"
+        receivers = [{"name": "nobody"}]
+        contents = {
             rules: rules_file(runbooks),
-            where / "prometheus.yml": prometheus_file(
+            directory / "prometheus.yml": prometheus_file(
                 targets(self.cluster.plan), str(rules), alertmanagers, SCRAPE_S
             ),
-            where / "alertmanager.yml": alertmanager_file(silent, critical="nobody", warning="nobody"),
-            where / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
-            where / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(where / "boards")),
+            directory / "alertmanager.yml": alertmanager_file(receivers, critical="nobody", warning="nobody"),
+            directory / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
+            directory / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(directory / "boards")),
         }
         for board in (deployed() / DASHBOARDS).glob("*.json"):
-            written[where / "boards" / board.name] = board.read_text("utf-8").replace(RUNBOOKS, runbooks)
-        for path, content in written.items():
+            contents[directory / "boards" / board.name] = board.read_text("utf-8").replace(RUNBOOKS, runbooks)
+        for path, content in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(content, encoding="utf-8")
 
     def _start(self, name: str, program: Path, port: int) -> None:
-        address, where = f"{LOOPBACK}:{port}", self.directory
+        address, directory = f"{LOOPBACK}:{port}", self.directory
         environment: Mapping[str, str] | None = None
         command: Sequence[str] = [
             str(program),
-            f"--config.file={where / f'{name}.yml'}",
+            f"--config.file={directory / f'{name}.yml'}",
             f"--web.listen-address={address}",
             "--log.level=warn",
         ]
         if name == PROMETHEUS:
-            data = where / "prometheus"
+            data = directory / "prometheus"
             command = [
                 *command,
                 f"--storage.tsdb.path={data}",
                 f"--storage.tsdb.retention.time={RETENTION}",
             ]
         elif name == ALERTMANAGER:
-            # One alone: it is not to look for others.
-            command = [*command, f"--storage.path={where / 'alertmanager'}", "--cluster.listen-address="]
+            # An empty cluster address disables Alertmanager's clustering.
+            command = [*command, f"--storage.path={directory / 'alertmanager'}", "--cluster.listen-address="]
         else:
-            command, environment = grafana_command(program, where, port)
+            command, environment = grafana_command(program, directory, port)
         try:
-            self.cluster.registry.start(name, command, where, environment)
+            self.cluster.registry.start(name, command, directory, environment)
         except OSError as error:
             raise ClusterError(
                 f"{name} cannot be started: {error}", f"see {self.cluster.registry.log(name)}"
             ) from error
 
     def _wait(self, name: str, port: int) -> list[str]:
-        """Wait until it answers; return a message if it does not."""
+        """Wait until the program is ready. Return an error message if it exits or times out."""
         registry = self.cluster.registry
         deadline_s = time.monotonic() + READY_S
         while not _answers(name, port):
             ended = registry.find(name) is None
             if ended or time.monotonic() > deadline_s:
-                what = "ended" if ended else f"does not answer after {READY_S:.0f} s"
-                return [f"{name} {what}, see {registry.log(name)}:\n{registry.log_tail(name, 3)}"]
+                failure = "ended" if ended else f"does not answer after {READY_S:.0f} s"
+                return [f"{name} {failure}, see {registry.log(name)}:\n{registry.log_tail(name, 3)}"]
             time.sleep(_POLL_S)
         return []
 
@@ -248,7 +248,9 @@ def _url(port: int) -> str:
 def _answers(name: str, port: int) -> bool:
     request = urllib.request.Request(_url(port) + _READY_PATHS[name])  # noqa: S310 - this machine's loopback
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=2) as answer:
-            return bool(answer.status == 200)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            request, timeout=2
+        ) as response:
+            return bool(response.status == 200)
     except (OSError, urllib.error.URLError):
         return False

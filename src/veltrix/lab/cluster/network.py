@@ -22,7 +22,7 @@ from typing import Final
 from veltrix.lab.cluster.plan import Host, Plan
 
 NAMESPACES: Final = Path("/run/netns")
-# A bucket so small that no packet fits. Unlike `netem loss 100%` every kernel with traffic control has it.
+# A token bucket too small for any packet. Unlike `netem loss 100%`, it needs only basic traffic control.
 _DROP: Final = ("tbf", "rate", "8bit", "burst", "1", "limit", "1")
 
 
@@ -47,9 +47,9 @@ def unavailable_reason() -> str:
     if os.geteuid() != 0:
         return "only root may make network namespaces"
     probe = f"vxprobe{os.getpid()}"
-    made = subprocess.run(["ip", "netns", "add", probe], capture_output=True, text=True, check=False)
-    if made.returncode != 0:
-        return f"a network namespace could not be made ({made.stderr.strip() or made.returncode})"
+    result = subprocess.run(["ip", "netns", "add", probe], capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        return f"a network namespace could not be made ({result.stderr.strip() or result.returncode})"
     subprocess.run(["ip", "netns", "del", probe], capture_output=True, check=False)
     return ""
 
@@ -70,9 +70,9 @@ class _Devices:
 
     namespace: str
     switch: str
-    port: str  # the switch's, towards the host
-    up: str  # the switch's, towards the others
-    down: str  # the other end of that, at the switch in the middle
+    port: str  # the switch's port towards the host
+    up: str  # the switch's port towards the central switch
+    down: str  # the uplink's other end, at the central switch
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,13 +87,13 @@ class Network:
         return f"vx{self.plan.identity}m"
 
     def _devices(self, host: Host) -> _Devices:
-        start, number = f"vx{self.plan.identity}", host.name.removeprefix("host-")
+        prefix, number = f"vx{self.plan.identity}", host.name.removeprefix("host-")
         return _Devices(
-            f"{start}-{host.name}",
-            f"{start}s{number}",
-            f"{start}v{number}",
-            f"{start}u{number}",
-            f"{start}d{number}",
+            f"{prefix}-{host.name}",
+            f"{prefix}s{number}",
+            f"{prefix}v{number}",
+            f"{prefix}u{number}",
+            f"{prefix}d{number}",
         )
 
     def inside(self, host: str, command: Sequence[str]) -> list[str]:
@@ -103,7 +103,7 @@ class Network:
         return ["nsenter", f"--net={NAMESPACES / self._devices(self._host(host)).namespace}", "--", *command]
 
     def up(self) -> None:
-        """Create what does not exist yet."""
+        """Create the switches and namespaces that do not exist yet."""
         if not self.plan.hosts:
             return
         if not _exists(self.middle):
@@ -111,89 +111,101 @@ class Network:
             _run("ip", "address", "add", f"{self.plan.gateway}/24", "dev", self.middle)
         _run("ip", "link", "set", self.middle, "up")
         for host in self.plan.hosts:
-            it = self._devices(host)
-            if (NAMESPACES / it.namespace).exists() and _exists(it.down):
+            devices = self._devices(host)
+            if (NAMESPACES / devices.namespace).exists() and _exists(devices.down):
                 continue
             self._remove(host)
-            self._make(host, it)
+            self._make(host, devices)
 
-    def _make(self, host: Host, it: _Devices) -> None:
-        link, inside = ("ip", "link"), ("ip", "-n", it.namespace)
-        _run("ip", "netns", "add", it.namespace)
-        _run(*link, "add", it.switch, "type", "bridge")
-        _run(*link, "add", it.port, "type", "veth", "peer", "name", "eth0", "netns", it.namespace)
-        _run(*link, "add", it.up, "type", "veth", "peer", "name", it.down)
-        for port, switch in ((it.port, it.switch), (it.up, it.switch), (it.down, self.middle)):
+    def _make(self, host: Host, devices: _Devices) -> None:
+        link, inside = ("ip", "link"), ("ip", "-n", devices.namespace)
+        _run("ip", "netns", "add", devices.namespace)
+        _run(*link, "add", devices.switch, "type", "bridge")
+        _run(*link, "add", devices.port, "type", "veth", "peer", "name", "eth0", "netns", devices.namespace)
+        _run(*link, "add", devices.up, "type", "veth", "peer", "name", devices.down)
+        for port, switch in (
+            (devices.port, devices.switch),
+            (devices.up, devices.switch),
+            (devices.down, self.middle),
+        ):
             _run(*link, "set", port, "master", switch, "up")
-        _run(*link, "set", it.switch, "up")
+        _run(*link, "set", devices.switch, "up")
         _run(*inside, "address", "add", f"{host.address}/24", "dev", "eth0")
         _run(*inside, "link", "set", "eth0", "up")
         _run(*inside, "link", "set", "lo", "up")
 
     def down(self) -> None:
-        """Remove everything."""
+        """Remove all test hosts and the central switch."""
         for host in self.plan.hosts:
             self._remove(host)
         if self.plan.hosts:
             _run("ip", "link", "del", self.middle, check=False)
 
     def _remove(self, host: Host) -> None:
-        it = self._devices(host)
-        for device in (it.down, it.port, it.switch):
+        devices = self._devices(host)
+        for device in (devices.down, devices.port, devices.switch):
             _run("ip", "link", "del", device, check=False)
-        _run("ip", "netns", "del", it.namespace, check=False)
+        _run("ip", "netns", "del", devices.namespace, check=False)
 
-    def cut(self, name: str, way: Direction = Direction.BOTH) -> None:
-        """Lose packets to a host, from it, or both."""
-        it = self._devices(self._host(name))
+    def cut(self, name: str, direction: Direction = Direction.BOTH) -> None:
+        """Drop the packets to a host, from it, or both."""
+        devices = self._devices(self._host(name))
         self.heal(name)
-        if way is Direction.BOTH:
-            _run("ip", "link", "set", it.up, "down")
+        if direction is Direction.BOTH:
+            _run("ip", "link", "set", devices.up, "down")
         else:
-            _run("tc", "qdisc", "replace", "dev", it.port if way is Direction.TO else it.up, "root", *_DROP)
+            _run(
+                "tc",
+                "qdisc",
+                "replace",
+                "dev",
+                devices.port if direction is Direction.TO else devices.up,
+                "root",
+                *_DROP,
+            )
 
     def delay(self, name: str, delay_ms: int) -> list[str]:
-        """Delay everything to and from a host, by this much in each direction.
+        """Delay a host's packets by `delay_ms` in each direction.
 
-        Where the kernel cannot, the host's switch is opened, and the command that must now run is returned.
+        If the kernel lacks netem, return the command of a user-space relay that the caller must start.
         """
-        it = self._devices(self._host(name))
+        devices = self._devices(self._host(name))
         self.heal(name)
-        held = ("netem", "delay", f"{delay_ms}ms", "limit", "100000")
-        for device in (it.port, it.up):
-            if _run("tc", "qdisc", "replace", "dev", device, "root", *held, check=False).returncode != 0:
-                return self._opened(it, delay_ms)
+        netem = ("netem", "delay", f"{delay_ms}ms", "limit", "100000")
+        for device in (devices.port, devices.up):
+            if _run("tc", "qdisc", "replace", "dev", device, "root", *netem, check=False).returncode != 0:
+                return self._opened(devices, delay_ms)
         return []
 
-    def _opened(self, it: _Devices, delay_ms: int) -> list[str]:
-        for device in (it.port, it.up):
+    def _opened(self, devices: _Devices, delay_ms: int) -> list[str]:
+        for device in (devices.port, devices.up):
             _run("tc", "qdisc", "del", "dev", device, "root", check=False)
-            # Without its switch a device belongs to this machine, which must not answer for others on it.
+            # A device detached from its switch belongs to this machine, which must not answer ARP on it.
             _run("ip", "link", "set", device, "nomaster", "arp", "off")
-        return [sys.executable, "-m", "veltrix.lab.cluster.relay", it.port, it.up, str(delay_ms)]
+        return [sys.executable, "-m", "veltrix.lab.cluster.relay", devices.port, devices.up, str(delay_ms)]
 
     def heal(self, name: str) -> None:
         """End a cut or delay of one host."""
-        it = self._devices(self._host(name))
-        for device in (it.port, it.up):
+        devices = self._devices(self._host(name))
+        for device in (devices.port, devices.up):
             _run("tc", "qdisc", "del", "dev", device, "root", check=False)
-            _run("ip", "link", "set", device, "master", it.switch, "arp", "on", "up")
+            _run("ip", "link", "set", device, "master", devices.switch, "arp", "on", "up")
 
     def state(self, name: str) -> str:
         """Return a host's fault: "cut", "hears nothing", "is not heard", "delayed", or empty."""
-        it = self._devices(self._host(name))
-        links = _run("ip", "-o", "link", "show", "dev", it.up, check=False).stdout
+        devices = self._devices(self._host(name))
+        links = _run("ip", "-o", "link", "show", "dev", devices.up, check=False).stdout
         if not links:
             return "missing"
         if ",UP" not in links.partition(">")[0]:
             return "cut"
-        if f"master {it.switch}" not in links:
+        if f"master {devices.switch}" not in links:
             return "delayed"
-        for device, meaning in ((it.port, "hears nothing"), (it.up, "is not heard")):
-            shown = _run("tc", "qdisc", "show", "dev", device, check=False).stdout
-            if "netem" in shown:
+        for device, meaning in ((devices.port, "hears nothing"), (devices.up, "is not heard")):
+            qdiscs = _run("tc", "qdisc", "show", "dev", device, check=False).stdout
+            if "netem" in qdiscs:
                 return "delayed"
-            if "tbf" in shown:
+            if "tbf" in qdiscs:
                 return meaning
         return ""
 
@@ -212,7 +224,7 @@ def _exists(device: str) -> bool:
 
 
 def _run(*command: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-    ran = subprocess.run(command, capture_output=True, text=True, check=False)
-    if check and ran.returncode != 0:
-        raise NetworkError(f"{' '.join(command)}: {ran.stderr.strip() or ran.returncode}")
-    return ran
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if check and result.returncode != 0:
+        raise NetworkError(f"{' '.join(command)}: {result.stderr.strip() or result.returncode}")
+    return result

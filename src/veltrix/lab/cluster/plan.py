@@ -15,8 +15,7 @@ from veltrix.ops.cluster_files.topology import ENGINES, PORT_NAMES, SERVICES, Ki
 
 FORMAT: Final = 1
 LOOPBACK: Final = "127.0.0.1"
-# Below the range from which systems give ports to outgoing connections: a node that is down for a while
-# finds its ports free when it comes back.
+# Below the ephemeral port range, so that a node's ports are still free when it restarts.
 PORTS: Final = range(20_000, 32_000)
 
 
@@ -37,7 +36,7 @@ class Host:
 
 @dataclass(frozen=True, slots=True)
 class Plan(Topology):
-    """The whole cluster. It is stored in a file, so that a second start finds the same."""
+    """The layout of a cluster. It is saved to a file, so that a restart uses the same layout."""
 
     profile: Profile
     hosts: Sequence[Host]
@@ -55,9 +54,10 @@ class Plan(Topology):
         return f"{self.hosts[0].address.rpartition('.')[0]}.254" if self.hosts else LOOPBACK
 
     def niceness(self, node: Node) -> int:
-        """Return a node's CPU priority on the shared cores.
+        """Return a node's CPU niceness.
 
-        People wait for decisions, not for mails. A quorum that misses its heartbeats stops everything.
+        Mail gets low priority, since people wait only for decisions. Quorum members get high priority, since
+        missed heartbeats stop everything.
         """
         if node.kind is Kind.NOTIFICATION:
             return 10
@@ -66,15 +66,15 @@ class Plan(Topology):
     def named(self, name: str) -> list[Node]:
         """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
         `KeyError`."""
-        found = [
+        nodes = [
             node for node in self.nodes if name in (node.name, node.kind.value, node.host, "all") and name
         ]
-        if not found:
+        if not nodes:
             raise KeyError(name)
-        return found
+        return nodes
 
     def check_is(self, profile: str | None, hosts: int) -> None:
-        """Raise `ValueError` if another cluster is requested. None and 0 accept any."""
+        """Raise `ValueError` if the profile or number of hosts differs. None and 0 match anything."""
         if profile not in (None, self.profile.value) or hosts not in (0, len(self.hosts)):
             raise ValueError(f"the cluster is {self.profile} with {len(self.hosts)} test hosts")
 
@@ -113,19 +113,21 @@ def make_plan(
     `services` overrides the profile's number of processes of each service, and `processing` that of
     processing. `subnet` is the prefix of the test hosts' addresses, such as "10.77.3".
     """
-    places = [Host(f"host-{number}", f"{subnet}.{number}") for number in range(1, hosts + 1)]
-    engines, usual = (3, max(2, hosts)) if profile is Profile.HA else (1, 1)
+    test_hosts = [Host(f"host-{number}", f"{subnet}.{number}") for number in range(1, hosts + 1)]
+    engines, default_services = (3, max(2, hosts)) if profile is Profile.HA else (1, 1)
     nodes: list[Node] = []
     for kind in (*ENGINES, *SERVICES):
-        count = engines if kind.is_engine else services or usual
+        count = engines if kind.is_engine else services or default_services
         for number in range(1, (processing or count if kind is Kind.PROCESSING else count) + 1):
-            place = places[(number - 1) % len(places)] if places else Host("", LOOPBACK)
-            shift = (number - 1) // len(places) if places else 0
+            host = test_hosts[(number - 1) % len(test_hosts)] if test_hosts else Host("", LOOPBACK)
+            shift = (number - 1) // len(test_hosts) if test_hosts else 0
             ports = {name: port + 100 * shift for name, port in PORT_NAMES[kind].items()}
             if profile is Profile.SMALL:
                 ports.pop("rest", None)  # one server needs no Patroni
-            nodes.append(Node(f"{kind}-{number}", kind, number, place.name, place.address, ports))
-    return Plan(identity or secrets.token_hex(3), nodes, profile, places, is_secured=profile is Profile.HA)
+            nodes.append(Node(f"{kind}-{number}", kind, number, host.name, host.address, ports))
+    return Plan(
+        identity or secrets.token_hex(3), nodes, profile, test_hosts, is_secured=profile is Profile.HA
+    )
 
 
 def with_ports(plan: Plan, free: Callable[[int], Sequence[int]]) -> Plan:
@@ -138,12 +140,12 @@ def with_ports(plan: Plan, free: Callable[[int], Sequence[int]]) -> Plan:
 def free_ports(count: int) -> list[int]:
     """Return free loopback ports, consecutive if possible."""
     start = PORTS.start + secrets.randbelow(len(PORTS) // 100 - 1) * 100
-    found: list[int] = []
+    ports: list[int] = []
     for port in _round(start):
         if _is_free(port):
-            found.append(port)
-        if len(found) == count:
-            return found
+            ports.append(port)
+        if len(ports) == count:
+            return ports
     raise OSError(f"this machine has no {count} free ports between {PORTS.start} and {PORTS.stop}")
 
 

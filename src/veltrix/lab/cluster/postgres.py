@@ -10,8 +10,7 @@ from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode, paramete
 
 
 def trusted(networks: Sequence[str]) -> list[str]:
-    """Return `pg_hba.conf` lines that let these networks connect without a password. They are local to this
-    machine. Not for production."""
+    """Return `pg_hba.conf` lines that admit these local networks without a password. Not for production."""
     lines = [
         f"host {database} all {network} trust" for network in networks for database in ("all", "replication")
     ]
@@ -41,7 +40,7 @@ def start_command(tools: Tools, node: PostgresNode, more: Mapping[str, str] | No
 
 
 def patroni_command(tools: Tools, configuration: Path) -> list[str]:
-    """Return the command that runs an agent in the foreground. The server that it starts outlives it."""
+    """Return the command that runs Patroni in the foreground. Its PostgreSQL server can outlive it."""
     return [str(tools.patroni()), str(configuration)]
 
 

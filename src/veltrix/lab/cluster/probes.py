@@ -1,4 +1,4 @@
-"""Asks each process whether it is ready and what its role is."""
+"""Probes the nodes of a local cluster for their readiness and role."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ TIMEOUT_S: Final = 1.0
 
 
 class ProbeResult(NamedTuple):
-    """A node's answer. `leads` marks the leader, `why` says what a service lacks and what to do."""
+    """A node's readiness and role. `leads` marks the leader; `why` explains a service that is not ready."""
 
     ready: bool
     role: str = ""
@@ -33,17 +33,17 @@ SILENT: Final = ProbeResult(False)
 
 
 def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
-    """Ask nodes in parallel. Those that need more than a second count as silent."""
+    """Probe the nodes in parallel. A node that times out gets `NO_RESPONSE`."""
     brokers = [node for node in nodes if node.kind is Kind.KAFKA]
     others = [node for node in nodes if node.kind is not Kind.KAFKA]
     if not nodes:
         return {}
     with ThreadPoolExecutor(len(others) + 1) as pool:
         kafka = pool.submit(_kafka, launcher, brokers) if brokers else None
-        seen = dict(pool.map(lambda node: (node.name, _ask(launcher, node)), others))
+        results = dict(pool.map(lambda node: (node.name, _ask(launcher, node)), others))
         if kafka is not None:
-            seen |= kafka.result()
-        return seen
+            results |= kafka.result()
+        return results
 
 
 def _ask(launcher: Launcher, node: Node) -> ProbeResult:
@@ -59,18 +59,18 @@ def _ask(launcher: Launcher, node: Node) -> ProbeResult:
     return _service(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
 
 
-def _service(said: Any) -> ProbeResult:
-    """Return the missing conditions of a service that is not ready."""
-    if not isinstance(said, dict):
+def _service(body: Any) -> ProbeResult:
+    """Convert a service's /readyz response into a `ProbeResult`."""
+    if not isinstance(body, dict):
         return SILENT
-    lacks = [name for name, held in said.get("checks", {}).items() if not held]
+    failed_checks = [name for name, passed in body.get("checks", {}).items() if not passed]
     problems = [
-        f"{one['problem']}; {one['remedy']}"
-        for one in said.get("problems", [])
-        if one["problem"] != EXPLAINED["started"][0]
+        f"{problem['problem']}; {problem['remedy']}"
+        for problem in body.get("problems", [])
+        if problem["problem"] != EXPLAINED["started"][0]
     ]
-    role = f"not {', '.join(lacks)}" if lacks else ""
-    return ProbeResult(said.get("status") == "ready", role, why=". ".join(problems))
+    role = f"not {', '.join(failed_checks)}" if failed_checks else ""
+    return ProbeResult(body.get("status") == "ready", role, why=". ".join(problems))
 
 
 def connect(endpoint: str, tls: ssl.SSLContext | None, timeout_s: float) -> http.client.HTTPConnection:
@@ -102,7 +102,7 @@ def _json(body: bytes) -> Any:
 
 
 def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
-    """Ask an etcd member. It is healthy while it can reach a majority."""
+    """Probe an etcd member, which is healthy while it can reach a majority."""
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
     if not metrics:
@@ -112,39 +112,39 @@ def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
 
 
 def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
-    said = _json(_get(node.endpoint("rest"), "/patroni", tls))
-    if not isinstance(said, dict) or said.get("state") != "running":
+    body = _json(_get(node.endpoint("rest"), "/patroni", tls))
+    if not isinstance(body, dict) or body.get("state") != "running":
         return SILENT
-    if said.get("role") in ("primary", "master"):
+    if body.get("role") in ("primary", "master"):
         return ProbeResult(True, "primary", True)
-    synchronous = bool(said.get("quorum_standby") or said.get("sync_standby"))
-    streams = said.get("replication_state") == "streaming"
-    return ProbeResult(streams, "synchronous standby" if synchronous else "standby")
+    synchronous = bool(body.get("quorum_standby") or body.get("sync_standby"))
+    is_streaming = body.get("replication_state") == "streaming"
+    return ProbeResult(is_streaming, "synchronous standby" if synchronous else "standby")
 
 
 def _postgres(launcher: Launcher, node: Node) -> ProbeResult:
     isready = str(launcher.tools.postgres("pg_isready"))
-    where = ["-h", node.address, "-p", str(node.ports["client"]), "-U", SUPERUSER, "-d", "postgres"]
-    command = [isready, "-q", "-t", "1", *where]
+    connection_args = ["-h", node.address, "-p", str(node.ports["client"]), "-U", SUPERUSER, "-d", "postgres"]
+    command = [isready, "-q", "-t", "1", *connection_args]
     ready = subprocess.run(command, check=False, capture_output=True).returncode == 0
     return ProbeResult(ready, "primary" if ready else "", ready)
 
 
 def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
-    """Return the brokers in the cluster's metadata. The controller is the last one that was elected."""
+    """Probe the Kafka brokers. A broker is ready if the cluster's metadata lists it."""
     partitions = _leaderships(launcher)
     controller = controller_of(launcher, nodes)
-    seen = {}
+    results = {}
     for node in nodes:
         if node.number not in partitions:
-            seen[node.name] = SILENT
+            results[node.name] = SILENT
             continue
         led = partitions[node.number]
         role = ", ".join(
             [*(["controller"] if node.number == controller else []), *([f"leads {led}"] if led else [])]
         )
-        seen[node.name] = ProbeResult(True, role, node.number == controller)
-    return seen
+        results[node.name] = ProbeResult(True, role, node.number == controller)
+    return results
 
 
 def kafka_client(launcher: Launcher) -> dict[str, Any]:
@@ -160,9 +160,9 @@ def _leaderships(launcher: Launcher) -> dict[int, int]:
     from confluent_kafka import KafkaException
     from confluent_kafka.admin import AdminClient
 
-    quiet = logging.getLogger("veltrix.lab.cluster.probes")
-    quiet.addHandler(logging.NullHandler())
-    quiet.propagate = False
+    silent_logger = logging.getLogger("veltrix.lab.cluster.probes")
+    silent_logger.addHandler(logging.NullHandler())
+    silent_logger.propagate = False
     settings: Mapping[str, Any] = {
         **kafka_client(launcher),
         "socket.timeout.ms": 1_000,
@@ -170,7 +170,7 @@ def _leaderships(launcher: Launcher) -> dict[int, int]:
         "reconnect.backoff.max.ms": 200,
     }
     try:
-        metadata = AdminClient(dict(settings), logger=quiet).list_topics(timeout=2 * TIMEOUT_S)
+        metadata = AdminClient(dict(settings), logger=silent_logger).list_topics(timeout=2 * TIMEOUT_S)
     except KafkaException:
         return {}
     counts = dict.fromkeys(metadata.brokers, 0)
@@ -195,5 +195,5 @@ def controller_of(launcher: Launcher, nodes: Sequence[Node]) -> int | None:
 def leader_of(launcher: Launcher, kind: Kind, alive: Callable[[Node], bool]) -> Node | None:
     """Return the living leader of an engine."""
     nodes = [node for node in launcher.plan.of(kind) if alive(node)]
-    seen = probe(launcher, nodes)
-    return next((node for node in nodes if seen[node.name].leads), None)
+    results = probe(launcher, nodes)
+    return next((node for node in nodes if results[node.name].leads), None)

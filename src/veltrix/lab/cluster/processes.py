@@ -31,17 +31,17 @@ class Process(NamedTuple):
     @property
     def state(self) -> str:
         """Return `running`, `paused`, or an empty string when it has ended."""
-        seen = _look(self.pid)
-        if seen is None or seen.started != self.started:
+        info = _look(self.pid)
+        if info is None or info.started != self.started:
             return ""
-        return "paused" if seen.state in "Tt" else "running"
+        return "paused" if info.state in "Tt" else "running"
 
-    def send(self, number: signal.Signals) -> bool:
+    def send(self, signum: signal.Signals) -> bool:
         """Send a signal; return whether the process existed."""
         if not self.state:
             return False
         try:
-            os.kill(self.pid, number)
+            os.kill(self.pid, signum)
         except ProcessLookupError:
             return False
         return True
@@ -50,11 +50,11 @@ class Process(NamedTuple):
         """Set the CPU priority before the process has threads. Only root can raise a priority."""
         with suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, self.pid, niceness)
-            # Where Linux shares time out by session, niceness counts within one only, and each has its own.
+            # With Linux autogroups, niceness applies only within a session, so set the session's too.
             PROC.joinpath(str(self.pid), "autogroup").write_text(str(niceness), encoding="ascii")
 
     def wait_gone(self, timeout_s: float) -> bool:
-        """Wait until it has ended; return whether it did."""
+        """Wait until the process has exited. Return False on timeout."""
         if not _wait(lambda: not self.state, timeout_s):
             return False
         # Until its parent, usually init, has reaped it, a signal to its id still succeeds.
@@ -90,24 +90,24 @@ class _Seen(NamedTuple):
 def _look(pid: int) -> _Seen | None:
     """Return a process as the system shows it; None if it does not exist or is a zombie."""
     with suppress(ChildProcessError, OSError):
-        os.waitpid(pid, os.WNOHANG)  # if it is a child of ours that ended, nobody else buries it
+        os.waitpid(pid, os.WNOHANG)  # reap the process if it is our child and has exited
     if not PROC.joinpath("self").exists():
         return _look_with_ps(pid)
     try:
         text = PROC.joinpath(str(pid), "stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
         return None
-    fields = text.rpartition(")")[2].split()  # the name before it may hold anything
+    fields = text.rpartition(")")[2].split()  # skip the command name, which may contain any character
     if fields[0] in "ZX":
         return None
     return _Seen(int(fields[1]), fields[0], fields[19])
 
 
 def _look_with_ps(pid: int) -> _Seen | None:
-    shown = subprocess.run(
+    result = subprocess.run(
         ["ps", "-o", "ppid=,stat=,lstart=", "-p", str(pid)], capture_output=True, text=True, check=False
     )
-    fields = shown.stdout.split(maxsplit=2)
+    fields = result.stdout.split(maxsplit=2)
     if len(fields) < 3 or fields[1].startswith("Z"):
         return None
     return _Seen(int(fields[0]), fields[1][0], fields[2].strip())
@@ -115,29 +115,29 @@ def _look_with_ps(pid: int) -> _Seen | None:
 
 def find(pid: int) -> Process | None:
     """Return the process that has this id now."""
-    seen = _look(pid)
-    return Process(pid, seen.started) if seen else None
+    info = _look(pid)
+    return Process(pid, info.started) if info else None
 
 
 def process_tree(root: Process) -> list[Process]:
     """Return a process and all its descendants, parents first."""
     parents: dict[int, list[Process]] = {}
     for pid in _all_pids():
-        seen = _look(pid)
-        if seen is not None:
-            parents.setdefault(seen.parent, []).append(Process(pid, seen.started))
-    found = [root]
-    for process in found:
-        found += parents.get(process.pid, [])
-    return found
+        info = _look(pid)
+        if info is not None:
+            parents.setdefault(info.parent, []).append(Process(pid, info.started))
+    tree = [root]
+    for process in tree:
+        tree += parents.get(process.pid, [])
+    return tree
 
 
 def _all_pids() -> Iterator[int]:
     if PROC.joinpath("self").exists():
         yield from (int(entry.name) for entry in PROC.iterdir() if entry.name.isdigit())
         return
-    shown = subprocess.run(["ps", "-A", "-o", "pid="], capture_output=True, text=True, check=False)
-    yield from (int(word) for word in shown.stdout.split())
+    result = subprocess.run(["ps", "-A", "-o", "pid="], capture_output=True, text=True, check=False)
+    yield from (int(word) for word in result.stdout.split())
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,8 +153,8 @@ class Registry:
     def find(self, name: str) -> Process | None:
         """Return the process of this name if it runs."""
         try:
-            kept = json.loads(self._pid_file(name).read_text(encoding="utf-8"))
-            process = Process(int(kept["pid"]), str(kept["started"]))
+            saved = json.loads(self._pid_file(name).read_text(encoding="utf-8"))
+            process = Process(int(saved["pid"]), str(saved["started"]))
         except (OSError, ValueError, KeyError, TypeError):
             return None
         return process if process.state else None
@@ -172,7 +172,7 @@ class Registry:
         self.log(name).parent.mkdir(parents=True, exist_ok=True)
         self._pid_file(name).parent.mkdir(parents=True, exist_ok=True)
         with self.log(name).open("ab") as output:
-            said = output.tell()
+            log_offset = output.tell()
             child = subprocess.Popen(
                 command,
                 cwd=directory,
@@ -180,14 +180,14 @@ class Registry:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
-                start_new_session=True,  # Ctrl-C at this terminal is not meant for it
+                start_new_session=True,  # Ctrl-C in this terminal must not reach the child
             )
-        child.returncode = 0  # it is meant to outlive this object: no warning, no waiting
+        child.returncode = 0  # the child outlives this object, so Popen must not warn or wait
         process = find(child.pid) or Process(child.pid, "")
         if niceness:
             process.set_niceness(niceness)
         temporary = self._pid_file(name).with_suffix(".new")
-        temporary.write_text(json.dumps(process._asdict() | {"said": said}), encoding="utf-8")
+        temporary.write_text(json.dumps(process._asdict() | {"said": log_offset}), encoding="utf-8")
         temporary.replace(self._pid_file(name))
         return process
 
@@ -196,11 +196,11 @@ class Registry:
         self._pid_file(name).unlink(missing_ok=True)
 
     def expected(self, name: str) -> bool:
-        """Return whether it was started and not stopped since."""
+        """Return whether the process was started and has not been stopped since."""
         return self._pid_file(name).exists()
 
     def log_tail(self, name: str, lines: int = 8, since: int | None = None) -> str:
-        """Return the end of its log, from its last start or from `since`."""
+        """Return the last lines that a process logged since its last start, or since the offset `since`."""
         if since is None:
             try:
                 since = int(json.loads(self._pid_file(name).read_text(encoding="utf-8"))["said"])
@@ -218,13 +218,13 @@ class Registry:
         return self.directory / "run" / f"{name}.json"
 
 
-def stop_all(processes: Sequence[Process], number: signal.Signals, patience_s: float) -> None:
+def stop_all(processes: Sequence[Process], signum: signal.Signals, timeout_s: float) -> None:
     """Ask processes to end, paused ones too, and kill those that take too long."""
     for process in processes:
-        process.send(number)
+        process.send(signum)
         process.send(signal.SIGCONT)
-    deadline_s = time.monotonic() + patience_s
+    deadline_s = time.monotonic() + timeout_s
     for process in processes:
         if not process.wait_gone(max(0.0, deadline_s - time.monotonic())):
             process.send(signal.SIGKILL)
-            process.wait_gone(patience_s)
+            process.wait_gone(timeout_s)

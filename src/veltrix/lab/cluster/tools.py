@@ -1,5 +1,7 @@
-"""Finds the engines' programs: in `.engines` (`make engines`), in PATH, or in Debian's PostgreSQL
-packages."""
+"""Finds the programs of the engines (Kafka, etcd, PostgreSQL) and of related tools.
+
+It searches `.engines` (created by `make engines`), PATH, and Debian's PostgreSQL directories.
+"""
 
 from __future__ import annotations
 
@@ -41,16 +43,16 @@ class Tools:
     @classmethod
     def here(cls, environment: Mapping[str, str] = os.environ) -> Tools:
         """Return the programs of this checkout, or of the directory in VELTRIX_ENGINES."""
-        named = environment.get("VELTRIX_ENGINES")
-        own = Path(named) if named else CHECKOUT / ".engines"
-        return cls(own.resolve(), environment.get("VELTRIX_ENGINES_SYSTEM") != "no")
+        configured = environment.get("VELTRIX_ENGINES")
+        directory = Path(configured) if configured else CHECKOUT / ".engines"
+        return cls(directory.resolve(), environment.get("VELTRIX_ENGINES_SYSTEM") != "no")
 
     def kafka(self) -> list[str]:
         """Return the command that runs one of Kafka's main classes, without the class."""
         jars = self.own / "kafka"
         if not any(jars.glob("kafka_*.jar")):
             raise EngineMissing("Kafka", f"jar in {jars}")
-        # Without a fitting archive of classes, or for another Java, it just takes longer to start.
+        # The class-data archive only speeds up the start; a missing or mismatched one is harmless.
         archives = [f"-XX:SharedArchiveFile={path}" for path in self.own.glob("kafka.*.jsa")]
         return [str(self._program("java", "Kafka")), *archives[:1], "-Xlog:cds*=off", "-cp", f"{jars}/*"]
 
@@ -80,8 +82,8 @@ class Tools:
 
     def postgres_programs(self) -> Path:
         """Return the directory of PostgreSQL's programs."""
-        found = self._found("postgres")
-        candidates: list[Path] = [found.resolve().parent] if found else []
+        program = self._found("postgres")
+        candidates: list[Path] = [program.resolve().parent] if program else []
         if self.system:
             versions = [path for path in self.debian.glob("*") if path.name.isdigit()]
             newest_first = sorted(versions, key=lambda path: int(path.name), reverse=True)
@@ -112,15 +114,15 @@ class Tools:
         return self._found("grafana") or self._found("grafana-server")
 
     def _program(self, name: str, engine: str) -> Path:
-        found = self._found(name)
-        if found is None:
+        path = self._found(name)
+        if path is None:
             raise EngineMissing(engine, f"{name} in PATH or {self.own}/bin")
-        return found
+        return path
 
     def _found(self, name: str) -> Path | None:
-        own = self.own / "bin" / name
-        if os.access(own, os.X_OK):
-            return own
+        bundled = self.own / "bin" / name
+        if os.access(bundled, os.X_OK):
+            return bundled
         path = shutil.which(name) if self.system else None
         return Path(path) if path else None
 
@@ -156,12 +158,12 @@ class Account:
 def unprivileged() -> Account:
     """Return the current user, or for root the user `postgres` or `nobody`."""
     if os.geteuid() != 0:
-        me = pwd.getpwuid(os.geteuid())
-        return Account(me.pw_name, me.pw_uid, me.pw_gid)
+        current = pwd.getpwuid(os.geteuid())
+        return Account(current.pw_name, current.pw_uid, current.pw_gid)
     for name in ("postgres", "nobody"):
         try:
-            found = pwd.getpwnam(name)
+            user = pwd.getpwnam(name)
         except KeyError:
             continue
-        return Account(found.pw_name, found.pw_uid, found.pw_gid)
+        return Account(user.pw_name, user.pw_uid, user.pw_gid)
     raise EngineMissing("PostgreSQL", "unprivileged user (postgres or nobody) that it could run as")

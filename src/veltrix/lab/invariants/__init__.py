@@ -1,6 +1,5 @@
-"""The guarantees of Veltrix as pure functions: they take what was observed and yield a sentence for each
-violation.
+"""Veltrix's guarantees as pure functions that take observations and yield a message per violation.
 
-`veltrix load`, the rehearsals on real clusters and the simulator share them. A check reports nothing where it
-cannot know.
+`veltrix load`, the fault rehearsals and the simulator share them. A check reports nothing if the observations
+are inconclusive.
 """

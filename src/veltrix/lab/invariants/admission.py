@@ -1,4 +1,4 @@
-"""Checks who gets in: applicants, invited people, the organizer's guests, and people who have not paid."""
+"""Invariants of admission: approvals, invitations, the organizer's guests and limits on unpaid tickets."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from veltrix.ports.notification.notices import Notice
 
 _NOT_ADMITTED: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _ADMITTED: Final = SEATED | {RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED}
-"""These have seats, or can get them without the organizer."""
+"""The statuses in which a registration has seats, or can get them without the organizer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Invitee:
-    """Whom the organizer has invited: the event's hash of their address, and how many they may bring."""
+    """An invited person: the keyed hash of their address, and how many companions they may bring."""
 
     person: str
     companions: int
@@ -35,8 +35,11 @@ class Invitee:
 
 @dataclass(slots=True)
 class _Guests:
-    """One event as its facts describe it. `accepted` has the registrations that use each invitation, and
-    `unpaid` the tickets of each network and mailbox."""
+    """The state of an event, rebuilt from its facts.
+
+    `accepted` maps each invitation to the registrations that use it. `unpaid` counts unpaid tickets per
+    network and mailbox.
+    """
 
     spec: EventSpec
     registrations: dict[str, Registration] = field(default_factory=dict)
@@ -49,9 +52,9 @@ def check_admission(
     commands: Mapping[int, Envelope],
     invitees: Mapping[tuple[str, int], Invitee],
 ) -> Iterator[str]:
-    """Check the facts of one partition. `commands` are by offset, `invitees` by event and number.
+    """Check the facts of one partition. `commands` are keyed by offset, `invitees` by event and number.
 
-    That an approval neither oversells nor passes anybody who waits is for `seats.py`.
+    `capacity.py` checks that an approval neither oversells nor overtakes the waitlist.
     """
     events: dict[str, _Guests] = {}
     for numbered in facts:
@@ -60,21 +63,21 @@ def check_admission(
             events.setdefault(fact.event, _Guests(fact.event_after.spec)).spec = fact.event_after.spec
         if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
             continue
-        guests, actor = events[fact.event], commands[numbered.offset].actor
-        before = guests.registrations.get(after.id)
+        state, actor = events[fact.event], commands[numbered.offset].actor
+        before = state.registrations.get(after.id)
         is_new = before is None and fact.kind is not FactKind.REGISTRATION_RECEIVED
         invitee = invitees.get((after.event, after.invitation or 0))
         violations = [
             *_early_applicant(fact, after),
-            *_wrong_invitation(guests, after, invitee, is_new=is_new),
+            *_wrong_invitation(state, after, invitee, is_new=is_new),
             *_held_guest(after),
-            *_too_many_unpaid(guests, before, after, is_new=is_new),
+            *_too_many_unpaid(state, before, after, is_new=is_new),
         ]
         if actor is not Actor.ORGANIZER and not (is_new and invitee is not None):
-            violations += _let_in(guests.spec, before, after, is_new=is_new)
+            violations += _let_in(state.spec, before, after, is_new=is_new)
         for violation in violations:
             yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"
-        guests.registrations[after.id] = after
+        state.registrations[after.id] = after
 
 
 def _early_applicant(fact: Fact, after: Registration) -> Iterator[str]:
@@ -89,7 +92,7 @@ def _early_applicant(fact: Fact, after: Registration) -> Iterator[str]:
 def _let_in(
     spec: EventSpec, before: Registration | None, after: Registration, *, is_new: bool
 ) -> Iterator[str]:
-    """Find what only the organizer or an invitation can give."""
+    """Report admissions that would have required an invitation or the organizer's approval."""
     if is_new and spec.invited_only:
         yield "came without an invitation"
     for _, ticket, _ in sorted(_approvals(spec, after) - _approvals(spec, before)):
@@ -97,24 +100,27 @@ def _let_in(
 
 
 def _approvals(spec: EventSpec, registration: Registration | None) -> set[tuple[str, int, str]]:
-    """The approvals that it needs: person, ticket, and the category if that has an approval of its own."""
+    """Return the required approvals as (person, ticket number, ticket type or "" if event-wide)."""
     if registration is None or registration.status not in _ADMITTED:
         return set()
-    own = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_approval}
+    approval_types = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_approval}
     return {
-        (registration.person, ticket.number, ticket.category if ticket.category in own else "")
+        (registration.person, ticket.number, ticket.category if ticket.category in approval_types else "")
         for ticket in registration.tickets()
-        if spec.needs_approval or ticket.category in own
+        if spec.needs_approval or ticket.category in approval_types
     }
 
 
 def _wrong_invitation(
-    guests: _Guests, after: Registration, invitee: Invitee | None, *, is_new: bool
+    state: _Guests, after: Registration, invitee: Invitee | None, *, is_new: bool
 ) -> Iterator[str]:
-    """An invitation stays used while a ticket that was transferred out of its registration may be valid."""
+    """Check that an invitation is used once, by its invitee, and within its limit of companions.
+
+    An invitation stays used while a ticket transferred out of its registration may be valid.
+    """
     if after.invitation is UNSET:
         return
-    users = guests.accepted[after.invitation]
+    users = state.accepted[after.invitation]
     users.discard(after.id)
     if after.status in ACTIVE or any(ticket.passed_on for ticket in after.seats):
         if users:
@@ -135,31 +141,31 @@ def _held_guest(after: Registration) -> Iterator[str]:
 
 
 def _too_many_unpaid(
-    guests: _Guests, before: Registration | None, after: Registration, *, is_new: bool
+    state: _Guests, before: Registration | None, after: Registration, *, is_new: bool
 ) -> Iterator[str]:
-    """Only an order is judged: unpaid tickets also come back when a payment is reversed."""
+    """Count unpaid tickets, and check the limit for new orders only: a reversed payment may exceed it."""
     for registration, sign in ((before, -1), (after, 1)):
         if registration is not None and registration.origin is not UNSET:
-            guests.unpaid[registration.origin.mailbox] += sign * unpaid_tickets(registration)
+            state.unpaid[registration.origin.mailbox] += sign * unpaid_tickets(registration)
             if not registration.origin.verified:
-                guests.unpaid[registration.origin.network] += sign * unpaid_tickets(registration)
-    spec, origin, limit = guests.spec, after.origin, guests.spec.unpaid_limit
+                state.unpaid[registration.origin.network] += sign * unpaid_tickets(registration)
+    spec, origin, limit = state.spec, after.origin, state.spec.unpaid_limit
     if not is_new or limit is None or origin is UNSET or not unpaid_tickets(after):
         return
     if origin.provisional and after.status is RegistrationStatus.CONFIRMED:
         yield "a provisional order is confirmed at once"
-    of_network = network_allowance(spec, limit, provisional=origin.provisional is True)
+    network_limit = network_allowance(spec, limit, provisional=origin.provisional is True)
     for name, tickets, allowance in (
-        ("mailbox", guests.unpaid[origin.mailbox], mailbox_allowance(spec, limit)),
-        ("network", guests.unpaid[origin.network], of_network),
+        ("mailbox", state.unpaid[origin.mailbox], mailbox_allowance(spec, limit)),
+        ("network", state.unpaid[origin.network], network_limit),
     ):
         if tickets > allowance:
             yield f"its {name} has {tickets} unpaid tickets, and {allowance} are allowed"
 
 
 def check_application_answers(facts: Iterable[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
-    """An application is declined at most once, its approval is final, and each answer has one notice."""
-    told = Counter((notice.partition, notice.seq, notice.recipient) for notice in notices)
+    """Check that an application is declined at most once, approval is final, and each answer has a notice."""
+    notice_counts = Counter((notice.partition, notice.seq, notice.recipient) for notice in notices)
     was_approved: dict[str, bool] = {}
     for numbered in facts:
         fact, registration = numbered.fact, numbered.fact.registration
@@ -169,5 +175,5 @@ def check_application_answers(facts: Iterable[NumberedFact], notices: Iterable[N
         if registration.id in was_approved and (was_approved[registration.id] or fact.reason != APPROVED):
             yield f"the application {registration.id} got a second answer"
         was_approved[registration.id] = fact.reason == APPROVED
-        if (count := told[numbered.partition, numbered.seq, registration.person]) != 1:
+        if (count := notice_counts[numbered.partition, numbered.seq, registration.person]) != 1:
             yield f"the applicant of {registration.id} got {count} notices of the answer"

@@ -1,8 +1,7 @@
-"""Checks of the answers that clients got: small functions over a `History` that yield a sentence for each
-violation.
+"""Invariants of the responses that clients received. Each check takes a `History` and yields violations.
 
-They use no clock and no network. A request without an answer may or may not have had an effect, so nothing is
-concluded from it.
+An answer is the decision in a response. A request without one may or may not have taken effect, so nothing is
+concluded from it. `seats` fields hold tickets, and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ class Arrival(NamedTuple):
 
 
 def out_of_order(arrivals: Iterable[Arrival]) -> Iterator[str]:
-    """Find commands that stand behind one that was sent only after they were answered."""
+    """Report commands that come later in the log than a command sent after they were answered."""
     first: Arrival | None = None
     for arrival in sorted(arrivals, reverse=True):
         if first is not None and first.known_ns < arrival.sent_ns:
@@ -63,10 +62,10 @@ class Finding:
 
     @classmethod
     def of(cls, check: str, *texts: Iterable[str]) -> Finding:
-        """Make a finding from these sentences, with the first different ones as examples."""
+        """Create a finding from violation messages, keeping the first few distinct ones as examples."""
         breaches, examples = 0, []
-        for promise in texts:
-            counted = Counter(promise)
+        for messages in texts:
+            counted = Counter(messages)
             breaches += counted.total()
             for text, count in islice(counted.items(), EXAMPLES_MAX):
                 examples.append(f"{text} (x{count:,})" if count > 1 else text)
@@ -74,7 +73,7 @@ class Finding:
 
 
 def oversold_in_ledger(history: History) -> Iterator[str]:
-    """No pool has more seats taken than its capacity."""
+    """Check that no pool has more seats taken than its capacity."""
     if history.ledger is None:
         return
     taken = _taken(history)
@@ -84,23 +83,24 @@ def oversold_in_ledger(history: History) -> Iterator[str]:
 
 
 def oversold_in_answers(history: History) -> Iterator[str]:
-    """The answers alone never confirm more seats than there are. Registrations that may have been given back
-    are left out."""
+    """Check that the answers confirm no more seats than exist, ignoring possibly cancelled registrations."""
     rules = history.rules
-    given: Counter[str] = Counter()
-    given_back = {each.target for each in history.attempts if each.kind is Kind.CANCEL} | history.changed
-    for asked in history.commands.values():
-        answer = asked.decided.answer if asked.decided is not None else None
-        if answer is not None and answer.status == "confirmed" and answer.registration not in given_back:
+    confirmed: Counter[str] = Counter()
+    maybe_cancelled = {
+        attempt.target for attempt in history.attempts if attempt.kind is Kind.CANCEL
+    } | history.changed
+    for command in history.commands.values():
+        answer = command.decided.answer if command.decided is not None else None
+        if answer is not None and answer.status == "confirmed" and answer.registration not in maybe_cancelled:
             for ticket in answer.seats:
-                given.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
+                confirmed.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
     for pool, capacity in rules.capacities.items():
-        if given[pool] > capacity:
-            yield f"pool {pool}: {given[pool]:,} seats were confirmed in answers, {capacity:,} exist"
+        if confirmed[pool] > capacity:
+            yield f"pool {pool}: {confirmed[pool]:,} seats were confirmed in answers, {capacity:,} exist"
 
 
 def pools_untrue(history: History) -> Iterator[str]:
-    """A pool's numbers match its registrations."""
+    """Check that each pool's counters match its registrations."""
     if history.ledger is None or history.pools is None:
         return
     taken = _taken(history)
@@ -120,17 +120,17 @@ def _taken(history: History) -> Counter[str]:
 
 
 def answers_differ(history: History) -> Iterator[str]:
-    """A repeated request gets the same answer."""
-    for asked in history.commands.values():
-        decided = [each for each in asked.attempts if each.answer is not None]
+    """Check that a repeated request gets the same answer."""
+    for command in history.commands.values():
+        decided = [attempt for attempt in command.attempts if attempt.answer is not None]
         for other in decided[1:]:
             if other.answer != decided[0].answer:
-                said = f"{_said(decided[0])} and {_said(other)}"
-                yield f"{_who(other)}: the same request twice was answered {said}"
+                answers = f"{_said(decided[0])} and {_said(other)}"
+                yield f"{_who(other)}: the same request twice was answered {answers}"
 
 
 def keys_reused(history: History) -> Iterator[str]:
-    """A key accepts the same request again, and no other."""
+    """Check that an idempotency key accepts a repetition of its request, and rejects any other."""
     for attempt in history.attempts:
         if attempt.kind is Kind.OTHER_BODY and attempt.outcome in (Outcome.ACCEPTED, Outcome.REFUSED):
             yield f"{_who(attempt)}: a used key with another body was {attempt.outcome}, not refused"
@@ -139,26 +139,26 @@ def keys_reused(history: History) -> Iterator[str]:
 
 
 def people_doubled(history: History) -> Iterator[str]:
-    """Nobody has more registrations than they asked for, or more active ones than the event allows."""
+    """Check that nobody has more registrations than requested, or more active ones than allowed."""
     if history.ledger is None:
         return
-    may_have: Counter[str] = Counter()
-    ours: set[str] = set()
-    for asked in history.commands.values():
-        email, decided = _person(asked.first.email), asked.decided
-        ours.add(email)
-        if asked.first.kind in _REGISTERS and not (decided and decided.outcome is Outcome.REFUSED):
-            may_have[email] += 1
+    allowed: Counter[str] = Counter()
+    emails: set[str] = set()
+    for command in history.commands.values():
+        email, decided = _person(command.first.email), command.decided
+        emails.add(email)
+        if command.first.kind in _REGISTERS and not (decided and decided.outcome is Outcome.REFUSED):
+            allowed[email] += 1
     rows: dict[str, list[Row]] = defaultdict(list)
     for row in history.ledger:
         if row.status != "refused":
             rows[_person(row.email)].append(row)
-    for email in sorted(ours):
-        found = rows.get(email, [])
-        if sum(row.id not in history.replacements for row in found) > may_have[email]:
-            names = ", ".join(row.id for row in found)
-            yield f"{email}: {len(found)} registrations in the export, {may_have[email]} asked for: {names}"
-        active = [row for row in found if row.status in _ACTIVE]
+    for email in sorted(emails):
+        listed = rows.get(email, [])
+        if sum(row.id not in history.replacements for row in listed) > allowed[email]:
+            names = ", ".join(row.id for row in listed)
+            yield f"{email}: {len(listed)} registrations in the export, {allowed[email]} asked for: {names}"
+        active = [row for row in listed if row.status in _ACTIVE]
         if history.rules.one_per_email and len(active) > 1:
             yield f"{email}: {len(active)} active registrations where one is allowed"
 
@@ -168,12 +168,12 @@ def _person(email: str) -> str:
 
 
 def seats_doubled(history: History) -> Iterator[str]:
-    """A seat number belongs to one registration."""
+    """Check that each ticket number belongs to one registration."""
     owner: dict[int, str] = {}
     claims = [(row.id, row.seats) for row in history.ledger or ()]
-    for asked in history.commands.values():
-        decided = asked.decided
-        if decided is not None and decided.answer is not None and asked.first.kind in _REGISTERS:
+    for command in history.commands.values():
+        decided = command.decided
+        if decided is not None and decided.answer is not None and command.first.kind in _REGISTERS:
             claims.append((decided.answer.registration, decided.answer.seats))
     for registration, tickets in claims:
         for ticket in tickets:
@@ -183,16 +183,16 @@ def seats_doubled(history: History) -> Iterator[str]:
 
 
 def lost(history: History) -> Iterator[str]:
-    """What was answered is in the ledger, as it was answered."""
+    """Check that every accepted registration is in the ledger, and matches its answer."""
     if history.ledger is None:
         return
     rows = {row.id: row for row in history.ledger}
     cancels: dict[str, list[Attempt]] = defaultdict(list)
-    for each in history.attempts:
-        if each.kind is Kind.CANCEL:
-            cancels[each.target].append(each)
-    for asked in history.commands.values():
-        attempt = asked.decided
+    for request in history.attempts:
+        if request.kind is Kind.CANCEL:
+            cancels[request.target].append(request)
+    for command in history.commands.values():
+        attempt = command.decided
         if attempt is None or attempt.answer is None or attempt.answer.refusal:
             continue
         answer = attempt.answer
@@ -218,25 +218,25 @@ def _differs(attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_reboo
     if any(cancel.answer is not None and not cancel.answer.refusal for cancel in cancels):
         possible = {"cancelled"}
     elif is_rebooked or any(cancel.answer is None for cancel in cancels):
-        possible.add("cancelled")  # nobody knows whether it happened
+        possible.add("cancelled")  # the outcome is unknown
     if row.status not in possible:
-        told = ", ".join(cancel.outcome for cancel in cancels)
-        was = f"{answer.status}, then asked to cancel ({told})" if cancels else answer.status
-        yield f"{row.id}: answered {was}; exported as {row.status}"
+        outcomes = ", ".join(cancel.outcome for cancel in cancels)
+        description = f"{answer.status}, then asked to cancel ({outcomes})" if cancels else answer.status
+        yield f"{row.id}: answered {description}; exported as {row.status}"
 
 
 def arrivals_apart(history: History) -> Iterator[str]:
-    """An arrival number belongs to one command, and an event to one partition."""
+    """Check that an arrival number belongs to one command, and an event to one partition."""
     owner: dict[int, str] = {}
     partitions: set[int] = set()
-    for key, asked in history.commands.items():
-        answer = asked.decided.answer if asked.decided is not None else None
+    for key, command in history.commands.items():
+        answer = command.decided.answer if command.decided is not None else None
         if answer is None:
             continue
         partitions.add(answer.partition)
         if owner.setdefault(answer.offset, key) != key:
-            yield f"offset {answer.offset} was given to two commands, one of {_who(asked.first)}"
-        if answer.arrival and asked.first.kind is not Kind.CANCEL:
+            yield f"offset {answer.offset} was given to two commands, one of {_who(command.first)}"
+        if answer.arrival and command.first.kind is not Kind.CANCEL:
             offset = answer.arrival.rpartition(".")[2]
             if offset != str(answer.offset):
                 yield f"{answer.registration}: arrival {answer.arrival}, decided at offset {answer.offset}"
@@ -245,28 +245,33 @@ def arrivals_apart(history: History) -> Iterator[str]:
 
 
 def against_the_clock(history: History) -> Iterator[str]:
-    """A command that was answered before another one was sent has the lower arrival number."""
-    known: list[Arrival] = []
-    for asked in history.commands.values():
-        answer = asked.decided.answer if asked.decided is not None else None
-        read = [each.received_ns for each in asked.attempts if each.received_ns is not None and each.answer]
-        if answer is not None and read:
-            known.append(Arrival(answer.offset, _who(asked.first), asked.first.sent_ns, min(read)))
-    return out_of_order(known)
+    """Check that a command answered before another was sent has the lower arrival number."""
+    arrivals: list[Arrival] = []
+    for command in history.commands.values():
+        answer = command.decided.answer if command.decided is not None else None
+        received_ns = [
+            attempt.received_ns
+            for attempt in command.attempts
+            if attempt.received_ns is not None and attempt.answer
+        ]
+        if answer is not None and received_ns:
+            arrivals.append(
+                Arrival(answer.offset, _who(command.first), command.first.sent_ns, min(received_ns))
+            )
+    return out_of_order(arrivals)
 
 
 def overtaken(history: History) -> Iterator[str]:
-    """Nobody gets what an earlier party with the same need was refused, unless something was freed in
-    between."""
-    cancels = [each for each in history.attempts if each.kind is Kind.CANCEL]
-    freed_unseen = not history.rules.exclusive or any(each.answer is None for each in cancels)
-    decided = [asked.decided for asked in history.commands.values()]
-    known = [(each.answer.offset, each) for each in decided if each is not None and each.answer]
-    known.sort(key=lambda each: each[0])
+    """Check that no party gets what an earlier, equal party was refused, unless seats were freed since."""
+    cancels = [cancel for cancel in history.attempts if cancel.kind is Kind.CANCEL]
+    freed_unseen = not history.rules.exclusive or any(cancel.answer is None for cancel in cancels)
+    decided = [command.decided for command in history.commands.values()]
+    by_offset = [(first.answer.offset, first) for first in decided if first is not None and first.answer]
+    by_offset.sort(key=lambda pair: pair[0])
     denied: dict[tuple[str, ...], tuple[int, Attempt]] = {}
-    last = {row.id: row.status for row in history.ledger or ()}
-    waits: dict[tuple[str, ...], Attempt] = {}
-    for offset, attempt in known:
+    final_status = {row.id: row.status for row in history.ledger or ()}
+    first_waiting: dict[tuple[str, ...], Attempt] = {}
+    for offset, attempt in by_offset:
         answer, need = attempt.answer, tuple(sorted(attempt.categories))
         assert answer is not None
         if attempt.kind is Kind.CANCEL:
@@ -280,29 +285,29 @@ def overtaken(history: History) -> Iterator[str]:
             yield f"{_said(attempt)}, although {_who(worst[1])} with the same need was {_said(worst[1])}"
         if rank and (worst is None or rank > worst[0]):
             denied[need] = (rank, attempt)
-        status = last.get(answer.registration, "")
-        if need in waits and (rank == 0 or status in _SEATED):
-            earlier = waits[need].answer
+        status = final_status.get(answer.registration, "")
+        if need in first_waiting and (rank == 0 or status in _SEATED):
+            earlier = first_waiting[need].answer
             assert earlier is not None
             yield f"offset {offset} has a seat, while offset {earlier.offset} with the same need waits"
         elif status == "waitlisted":
-            waits.setdefault(need, attempt)
+            first_waiting.setdefault(need, attempt)
 
 
 def decided_otherwise(history: History) -> Iterator[str]:
-    """Every decision follows from the order of arrival. Checked only where every command is known."""
+    """Check that every decision follows from the order of arrival, if all commands are known."""
     return differences_from_model(history) if is_complete(history) else iter(())
 
 
 def unanswered(history: History) -> Iterator[str]:
-    """Every request gets its final answer, perhaps after retries."""
+    """Check that every request gets a final answer, possibly after retries."""
     counts = Counter(
         f"{attempt.outcome}{': ' + attempt.detail if attempt.detail else ''}"
         for attempt in history.attempts
         if attempt.outcome not in ANSWERED and not attempt.retried
     )
-    for what, count in counts.most_common():
-        yield from (what for _ in range(count))
+    for description, count in counts.most_common():
+        yield from (description for _ in range(count))
 
 
 CHECKS: Final[dict[str, tuple[Callable[[History], Iterator[str]], ...]]] = {
@@ -317,7 +322,8 @@ CHECKS: Final[dict[str, tuple[Callable[[History], Iterator[str]], ...]]] = {
 def check(history: History) -> tuple[Finding, ...]:
     """Run all checks; return a finding for each, also without violations."""
     return tuple(
-        Finding.of(name, *(promise(history) for promise in promises)) for name, promises in CHECKS.items()
+        Finding.of(name, *(invariant(history) for invariant in invariants))
+        for name, invariants in CHECKS.items()
     )
 
 

@@ -1,4 +1,4 @@
-"""Check of dates that were booked together: nobody gets only some of them."""
+"""Checks that a booking of several dates of a series is confirmed completely or not at all."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ _GIVEN_UP: Final = frozenset({FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRA
 
 
 def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Compare the dates of each booking, once nothing is on its way. What somebody gave up, and what the
-    organizer cancelled, does not count. A bank transfer that pays only a part confirms only some dates."""
+    """Report partly confirmed bookings. Call this once all background work has finished.
+
+    Dates that were cancelled or transferred are ignored, as are those that a partial bank transfer left
+    unpaid.
+    """
     dates: dict[str, dict[str, str]] = defaultdict(dict)
     confirmed, given_up, cancelled = set[str](), set[str](), set[str]()
     underpaid: dict[str, bool] = {}
-    for fact in (each.fact for each in facts):
+    for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
             cancelled.add(fact.event)
         after = fact.registration
@@ -35,8 +38,10 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
             underpaid[after.id] = is_transfer and after.payment.paid_minor < after.total_minor()
         if fact.kind in _GIVEN_UP:
             given_up.add(after.id)
-    for booking, theirs in dates.items():
-        asked = {each for each, event in theirs.items() if event not in cancelled} - given_up
-        missing = {date for date in asked - confirmed if not underpaid.get(date)}
-        if missing and asked & confirmed:
-            yield f"{booking}: {len(missing)} of {len(asked)} dates are missing, and the others are confirmed"
+    for booking, events in dates.items():
+        booked = {registration for registration, event in events.items() if event not in cancelled} - given_up
+        missing = {date for date in booked - confirmed if not underpaid.get(date)}
+        if missing and booked & confirmed:
+            yield (
+                f"{booking}: {len(missing)} of {len(booked)} dates are missing, and the others are confirmed"
+            )

@@ -1,7 +1,7 @@
-"""Recomputes seats and waitlists from the facts, and reports what cannot be right.
+"""Recomputes pool usage and waitlists from the facts, and reports violations of the event's rules.
 
-It follows pools, registrations and waitlists by the event's rules. It does not use the decider's code, so
-that the two can disagree.
+The model is independent of the decider's code, so that it can reveal the decider's bugs. A seat is a unit of
+a pool's capacity, but the stored field `registration.seats` holds tickets.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ _Need = dict[str, int]
 
 @dataclass(slots=True)
 class _Waiter:
-    """A party that waits, or a ticket for one of its add-ons."""
+    """A waitlisted party, or a waitlisted add-on of a ticket."""
 
     registration: str
     arrival: int
@@ -88,9 +88,11 @@ class _Waiter:
 
 @dataclass(slots=True)
 class _EventModel:
-    """One event as its facts describe it. `taken` has every pool it ever had; `pools` lists the pools of each
-    category. `waiting` is by registration, and by seat for add-ons. `rules` is the version of its last
-    fact."""
+    """The state of an event, rebuilt from its facts.
+
+    `taken` includes removed pools. `pools` lists the pools of each ticket type. `waiting` is keyed by
+    registration id, or by ticket number for add-ons. `rules` is the rules version of the last fact.
+    """
 
     event: Event
     capacity: dict[str, int] = field(default_factory=dict)
@@ -117,7 +119,7 @@ class _EventModel:
         return self.need_of([ticket for ticket in registration.seats if _takes_place(ticket)])
 
     def need_of(self, tickets: Iterable[Ticket]) -> _Need:
-        """Return what these seats take from each pool."""
+        """Return how many seats these tickets take from each pool."""
         need: _Need = {}
         for ticket in tickets:
             for pool in (*self.pools.get(ticket.category, ()), *((ticket.slot,) if ticket.slot else ())):
@@ -125,10 +127,14 @@ class _EventModel:
         return need
 
     def more(self, before: Registration | None, after: Registration) -> _Need:
-        """Return what a registration takes more than before."""
-        had = self.need(before) if before is not None and before.status in SEATED else {}
-        has = self.need(after) if after.status in SEATED else {}
-        return {pool: seats - had.get(pool, 0) for pool, seats in has.items() if seats > had.get(pool, 0)}
+        """Return how many more seats a registration takes from each pool than before."""
+        old_need = self.need(before) if before is not None and before.status in SEATED else {}
+        new_need = self.need(after) if after.status in SEATED else {}
+        return {
+            pool: seats - old_need.get(pool, 0)
+            for pool, seats in new_need.items()
+            if seats > old_need.get(pool, 0)
+        }
 
     def is_reserved(self, need: _Need) -> bool:
         """Whether a draw has yet to give out these seats. `draws.py` checks who gets them."""
@@ -136,14 +142,14 @@ class _EventModel:
         return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
 
     def fits(self, need: _Need) -> bool:
-        for pool, count in need.items():  # noqa: SIM110 - asked of everybody who waits; this is twice as fast
+        for pool, count in need.items():  # noqa: SIM110 - hot path; twice as fast as all()
             if self.capacity.get(pool, 0) - self.taken[pool] < count:
                 return False
         return True
 
 
 class CapacityModel:
-    """Reads the facts of a partition in order; `read` yields what is impossible."""
+    """Replays the facts of a partition in order. `read` yields the violations of each fact."""
 
     def __init__(self) -> None:
         self.models: dict[str, _EventModel] = {}
@@ -184,19 +190,19 @@ class CapacityModel:
         yield from _apply(model, fact, before, registration, where)
 
     def left_waiting(self, event: str = "") -> Iterator[str]:
-        """Find people who wait for seats that are free and not reserved for somebody before them.
+        """Report parties that wait for free seats to which nobody earlier has a claim.
 
-        Nobody may when nothing is left to decide, nor after a decision that freed seats unless another one
-        continues it.
+        There must be none at the end of a run, nor after a decision that freed seats, unless a later command
+        continues its promotions.
         """
         for model in self.models.values() if not event else [self.models[event]]:
             waitlist = model.event.spec.waitlist
-            closed_but_goes_on = (
+            promotes_after_close = (
                 model.event.status is EventStatus.CLOSED
                 and waitlist is not None
                 and waitlist.promote_after_close
             )
-            if model.event.status is not EventStatus.OPEN and not closed_but_goes_on:
+            if model.event.status is not EventStatus.OPEN and not promotes_after_close:
                 continue
             if self.now_ms >= model.event.spec.ends_ms():  # it is over, and about to be marked so
                 continue
@@ -218,9 +224,9 @@ class CapacityModel:
         pools = {key: (seats, model.taken[key]) for key, seats in model.capacity.items() if "/" not in key}
         waiting = sum(waiter.is_party for waiter in model.waiting.values())
         if (pools, waiting) != (dict(count.pools), count.waiting):
-            said = f"told {dict(count.pools)}, {count.waiting} waiting"
-            was = f"it was {pools}, {waiting} waiting"
-            yield f"{count.event} as of {count.offset}: {said}; {was}"
+            reported = f"told {dict(count.pools)}, {count.waiting} waiting"
+            actual = f"it was {pools}, {waiting} waiting"
+            yield f"{count.event} as of {count.offset}: {reported}; {actual}"
 
     def _event(self, event: Event, where: str) -> Iterator[str]:
         model = self.models.setdefault(event.id, _EventModel(event))
@@ -254,10 +260,10 @@ def check_seats(
     `continued` has the last offset at which each event's promotions were continued. If a decision promoted
     somebody and left others waiting for free seats, such a command must follow.
     """
-    model, told = CapacityModel(), deque(sorted(counts, key=lambda count: count.offset))
+    model, pending_counts = CapacityModel(), deque(sorted(counts, key=lambda count: count.offset))
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
-        while told and told[0].offset <= offset:
-            yield from model.compare(told.popleft())
+        while pending_counts and pending_counts[0].offset <= offset:
+            yield from model.compare(pending_counts.popleft())
         kinds: set[FactKind] = set()
         event = ""
         for numbered in decision:
@@ -267,12 +273,12 @@ def check_seats(
         promoted = bool(kinds & _PROMOTES)
         if event and (promoted or kinds & _FREES):
             where = f"after the decision at {numbered.partition}/{offset}"
-            for left in model.left_waiting(event):
+            for violation in model.left_waiting(event):
                 if not promoted:
-                    yield f"{where} {left}"
+                    yield f"{where} {violation}"
                 elif continued is not None and continued.get(event, -1) <= offset:
-                    yield f"{where} no continuation follows, and {left}"
-    for count in told:
+                    yield f"{where} no continuation follows, and {violation}"
+    for count in pending_counts:
         yield from model.compare(count)
     yield from model.left_waiting()
 
@@ -300,8 +306,8 @@ def _check_change(
     if (after.event, after.arrival) != (before.event, before.arrival):
         yield f"its event or arrival changed from {before.event} {before.arrival}"
     if fact.kind in _ENDS:
-        froms, ends = _ENDS[fact.kind]
-        if before.status not in froms or after.status is not ends:
+        allowed_before, expected_after = _ENDS[fact.kind]
+        if before.status not in allowed_before or after.status is not expected_after:
             yield f"from {before.status} to {after.status}"
     elif fact.kind is FactKind.REGISTRATION_PROMOTED:
         if before.status is not _WAITS or after.status not in SEATED:
@@ -314,13 +320,13 @@ def _check_change(
     elif fact.kind in _AT_DOOR:
         yield from _check_door(fact, before, after)
     elif after.status is not before.status:
-        gave_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
+        transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
         must_confirm = (fact.reason, before.status, after.status) == (
             ADDRESS_CORRECTED,
             _ENTERED,
             _UNVERIFIED,
         )
-        if not must_confirm and (not gave_all or after.status is not RegistrationStatus.CANCELLED):
+        if not must_confirm and (not transferred_all or after.status is not RegistrationStatus.CANCELLED):
             yield f"from {before.status} to {after.status}"
     deadline_ms = min(before.hold_deadline_ms or 0, ends_ms)
     if fact.kind in (FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED) and now_ms < deadline_ms:
@@ -335,7 +341,7 @@ def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
 
 
 def _check_approval(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
-    """Check that an application begins like a newcomer. Only on the waitlist does it arrive anew."""
+    """Check that an approved application gets an initial status, and a new arrival only if waitlisted."""
     if before.status not in (_APPLIED, RegistrationStatus.DECLINED) or after.status is not _FIRST.get(
         fact.kind
     ):
@@ -345,41 +351,41 @@ def _check_approval(fact: Fact, before: Registration, after: Registration) -> It
 
 
 def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
-    """Check that an entry begins anew when it is verified, and when it is drawn. `draws.py` has the order."""
+    """Check the status of a draw entry after it is verified or drawn. `draws.py` checks the order."""
     expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
-    becomes = RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _FIRST.get(fact.kind)
-    if before.status is not expected or after.status is not becomes:
+    expected_after = RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _FIRST.get(fact.kind)
+    if before.status is not expected or after.status is not expected_after:
         yield f"from {before.status} to {after.status}"
 
 
 def _check_door(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
-    """Check that a ticket comes in once more, or that check-ins which happened are taken back."""
+    """Check that a check-in raises the ticket's count by one, and that an undo lowers it."""
     if before.status is not _CONFIRMED:
         yield f"a ticket of a {before.status} registration was scanned"
-    for was, now in zip(before.seats, after.seats, strict=True):
-        had, has = _check_ins(was), _check_ins(now)
-        if was.number != fact.seat:
+    for old, new in zip(before.seats, after.seats, strict=True):
+        old_count, new_count = _check_ins(old), _check_ins(new)
+        if old.number != fact.seat:
             continue
-        if fact.kind is FactKind.SEAT_CHECKED_IN and has != had + 1:
-            yield f"seat {was.number} was already in"
-        if fact.kind is FactKind.SEAT_CHECK_IN_UNDONE and has >= had:
-            yield f"seat {was.number} was already out"
+        if fact.kind is FactKind.SEAT_CHECKED_IN and new_count != old_count + 1:
+            yield f"seat {old.number} was already in"
+        if fact.kind is FactKind.SEAT_CHECK_IN_UNDONE and new_count >= old_count:
+            yield f"seat {old.number} was already out"
 
 
 def _check_ins(ticket: Ticket) -> int:
     """How often the ticket was checked in, on all lists together."""
-    return sum(each.times for each in ticket.visits or ()) or int(ticket.checked_in_ms is not None)
+    return sum(visits.times for visits in ticket.visits or ()) or int(ticket.checked_in_ms is not None)
 
 
 def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
     """Check that nobody comes in more often than a check-in list allows."""
     for ticket in after.seats if fact.kind is FactKind.SEAT_CHECKED_IN else ():
         for visits in ticket.visits or ():
-            known = model.event.spec.check_in_list(visits.list_key)
+            check_in_list = model.event.spec.check_in_list(visits.list_key)
             if any(row.key == visits.list_key for row in model.event.spec.slot_rows):
                 continue  # once for each slot, and a used slot may have been swapped since
-            if known is not None and known.times and visits.times > known.times:
-                yield f"seat {ticket.number} came {visits.times} times to {known.key!r}"
+            if check_in_list is not None and check_in_list.times and visits.times > check_in_list.times:
+                yield f"seat {ticket.number} came {visits.times} times to {check_in_list.key!r}"
 
 
 def _check_turn(
@@ -429,8 +435,10 @@ def _check_turn(
 
 
 def _overtaken(model: _EventModel, need: _Need, drawn_as: int | None) -> str | None:
-    """Return who waits and should have these places before a newcomer, if anybody. An entry that is drawn
-    with the arrival `drawn_as` only yields to earlier parties that fit."""
+    """Return a waiting registration that has priority over a newcomer for these seats, if any.
+
+    An entry drawn with the arrival number `drawn_as` yields only to earlier parties that fit.
+    """
     strict = _is_strict(model)
     for other in model.waiting.values():
         if drawn_as is not None:
@@ -466,23 +474,23 @@ def _apply(
         if ticket.addon is not UNSET:
             model.waiting.pop(ticket.number, None)
             if after.status in SEATED and ticket.active and ticket.addon.status is AddOnStatus.WAITING:
-                theirs = model.need_of([ticket])
-                model.waiting[ticket.number] = _Waiter(after.id, ticket.addon.arrival, theirs, False)
+                addon_need = model.need_of([ticket])
+                model.waiting[ticket.number] = _Waiter(after.id, ticket.addon.arrival, addon_need, False)
         owner = model.numbers.setdefault(ticket.number, after.id)
         if owner != after.id:
             yield f"{where}: seat {ticket.number} of {after.event} belongs to {owner} and to {after.id}"
     for pool in model.capacity:
         if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
-            break  # somebody else receives what was given
+            break  # the recipient takes over the freed seats
         taken = model.taken[pool]
         model.ceiling[pool] = max(model.capacity[pool], min(model.ceiling.get(pool, 0), taken))
         if taken > model.ceiling[pool]:
             yield f"{where}: pool {pool} of {after.event}: {taken} taken, {model.ceiling[pool]} allowed"
-            model.ceiling[pool] = taken  # said once
+            model.ceiling[pool] = taken  # report only once
 
 
 def _takes_place(ticket: Ticket) -> bool:
-    """Return whether a seat takes a place when its registration is seated."""
+    """Return whether a ticket uses capacity while its registration is held or confirmed."""
     return ticket.active and (ticket.addon is UNSET or ticket.addon.status in _WITH_PLACE)
 
 
@@ -492,8 +500,10 @@ def _is_strict(model: _EventModel) -> bool:
 
 
 def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
-    """Return whether somebody who came earlier has a claim to one of the same pools, in a strict event. Since
-    `Since.WAITLIST_BY_POOL` only to pools that are short for them."""
+    """Return whether, on a strict waitlist, an earlier party has a claim to one of the waiter's pools.
+
+    From `Since.WAITLIST_BY_POOL` on, a party claims only the pools that have too few seats for it.
+    """
     return _is_strict(model) and any(
         other.arrival < waiter.arrival
         and (
@@ -505,10 +515,12 @@ def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
     )
 
 
-def _is_short(model: _EventModel, theirs: _Need, need: _Need) -> bool:
-    """Return whether a pool that both need has too few seats for the first one."""
+def _is_short(model: _EventModel, earlier_need: _Need, need: _Need) -> bool:
+    """Return whether a pool in both needs has too few free seats for `earlier_need`."""
     return any(
-        model.capacity.get(pool, 0) - model.taken[pool] < theirs[pool] for pool in need if pool in theirs
+        model.capacity.get(pool, 0) - model.taken[pool] < earlier_need[pool]
+        for pool in need
+        if pool in earlier_need
     )
 
 

@@ -28,8 +28,11 @@ class _Change(NamedTuple):
 
 @dataclass(slots=True)
 class _Refund:
-    """A day that was cancelled with a refund. `buyers` are the registrations that had bought it; `due` those
-    of them that had a price then, and have kept one."""
+    """The refund for a cancelled day, as sets of registration ids.
+
+    `buyers` had bought the day. `due` are the buyers that have had a price since then, and `reduced` those
+    whose price has been lowered.
+    """
 
     buyers: set[str]
     due: set[str]
@@ -38,9 +41,12 @@ class _Refund:
 
 @dataclass(slots=True)
 class _Course:
-    """One event as its facts describe it. `refunds` are by day, and `reminded` has days with their starts.
-    `holders` has, for each move or cancellation, the people by registration who have kept it ever since.
-    `bought` has, by registration, the days that were to come at its purchase."""
+    """The state of a multi-day event, rebuilt from its facts.
+
+    `refunds` is keyed by day, and `reminded` holds (day, start) pairs. `holders` maps each move or
+    cancellation to the registrations and people that must be notified. `bought` maps each registration to the
+    days that were still ahead at its purchase. `giver` is the source of the latest ticket transfer.
+    """
 
     event: Event
     registrations: dict[str, Registration] = field(default_factory=dict)
@@ -85,7 +91,7 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
         course.reminded.add((day.key, day.starts_local))
         return
     active = [registration for registration in course.registrations.values() if registration.status in ACTIVE]
-    if day.cancelled:  # nobody needs to hear of its moves any more
+    if day.cancelled:  # notices of its earlier moves are no longer required
         course.holders = {
             change: people for change, people in course.holders.items() if change.day != day.key
         }
@@ -128,9 +134,13 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
 def _wrong_reductions(
     course: _Course, keys: Sequence[str], before: Registration, after: Registration
 ) -> Iterator[str]:
-    """A ticket that changes its category in the same decision has a new price."""
-    categories = {ticket.number: ticket.category for ticket in before.tickets()}
-    moved = {ticket.number for ticket in after.tickets() if ticket.category != categories.get(ticket.number)}
+    """Check the price reductions for the days `keys`, skipping tickets whose type changed at the same
+    time.
+    """
+    ticket_types = {ticket.number: ticket.category for ticket in before.tickets()}
+    moved = {
+        ticket.number for ticket in after.tickets() if ticket.category != ticket_types.get(ticket.number)
+    }
     prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in moved]
     count = len(course.bought[after.id]) - len(_refunded_days(before))
     for key in keys:
@@ -148,7 +158,7 @@ def _wrong_reductions(
 
 
 def _missed_reductions(course: _Course) -> Iterator[str]:
-    """If the whole event is cancelled, nothing has a price."""
+    """Report registrations that were never reduced for a refunded day, unless the event is cancelled."""
     for key, refund in course.refunds.items() if course.event.status is not EventStatus.CANCELLED else ():
         for registration in sorted(refund.due - refund.reduced):
             if course.registrations[registration].status in ACTIVE:
@@ -170,18 +180,18 @@ def _change_of(numbered: NumberedFact) -> _Change:
 def _wrong_notices(
     courses: dict[str, _Course], facts: Sequence[NumberedFact], notices: Iterable[Notice]
 ) -> Iterator[str]:
-    """A person with several registrations gets one notice, or one for each reduction."""
-    by_place = {(numbered.partition, numbered.seq): numbered for numbered in facts}
-    told = defaultdict[tuple[str, _Change, str], Counter[str]](Counter)
+    """Check that each holder is notified of each change, and at most once per registration."""
+    facts_by_position = {(numbered.partition, numbered.seq): numbered for numbered in facts}
+    notice_counts = defaultdict[tuple[str, _Change, str], Counter[str]](Counter)
     for notice in notices:
         if notice.kind in (NoticeKind.DAY_MOVED, NoticeKind.DAY_CANCELLED):
-            change = _change_of(by_place[notice.partition, notice.seq])
-            told[notice.event, change, notice.recipient][notice.registration] += 1
+            change = _change_of(facts_by_position[notice.partition, notice.seq])
+            notice_counts[notice.event, change, notice.recipient][notice.registration] += 1
     for event, course in courses.items():
         if course.event.status is EventStatus.CANCELLED:
             continue
         for change, holders in course.holders.items():
             for registration, person in holders.items():
-                counts = told[event, change, person]
+                counts = notice_counts[event, change, person]
                 if not counts or counts[registration] > 1:
                     yield f"the holder of {registration} got {counts[registration]} notices of {change}"

@@ -1,7 +1,7 @@
-"""Checks that each listed entry of a draw is decided once, in the order and with the result of the protocol.
+"""Checks that each entry of a draw (ticket lottery) is decided once, as the draw protocol prescribes.
 
-The audit shares the protocol's arithmetic with the decider. It is written a second time here, from
-`docs/api/draw-protocol.md`, so that a mistake in it is found too.
+The audit shares its implementation of the protocol with the decider. This module reimplements it from
+`docs/api/draw-protocol.md`, so that it also finds bugs in the shared code.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from veltrix.ports.notification.notices import Notice
 
 
 def check_draws(facts: Iterable[NumberedFact], is_valid_signature: SignatureCheck) -> list[str]:
-    """Check the facts of one partition. That a draw neither oversells nor skips a party is for `seats.py`."""
+    """Audit the draws of one partition. `capacity.py` checks that they neither oversell nor skip a party."""
     audit = DrawAudit(is_valid_signature)
     for numbered in facts:
         audit.read(numbered)
@@ -38,10 +38,10 @@ class FixedList:
 
 
 def expected_order(registrations: Iterable[str], file: str, secret: str, signature: str | None) -> list[str]:
-    """The listed registrations, place 1 first."""
+    """Return the registration ids in the order in which the protocol draws them."""
     randomness = bytes(32) if signature is None else _hash(bytes.fromhex(signature))
     seed = _hash(b"veltrix-draw-1:seed:", bytes.fromhex(secret), _hash(file.encode()), randomness)
-    return sorted(registrations, key=lambda identity: _hash(seed, _entry(identity)))
+    return sorted(registrations, key=lambda registration_id: _hash(seed, _entry(registration_id)))
 
 
 def _entry(registration: str) -> bytes:
@@ -79,16 +79,16 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
 
 def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping[str, Registration]) -> str:
     pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.categories}
-    of_tickets = {pool for ticket in spec.categories if ticket.addon_to is None for pool in ticket.pools}
-    capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in of_tickets})
-    seats = [
+    ticket_pools = {pool for ticket in spec.categories if ticket.addon_to is None for pool in ticket.pools}
+    capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in ticket_pools})
+    seated_tickets = [
         ticket for order in orders if order.status in SEATED for ticket in order.seats if ticket.has_place
     ]
-    taken = Counter(pool for ticket in seats for pool in pools_of[ticket.category])
+    taken = Counter(pool for ticket in seated_tickets for pool in pools_of[ticket.category])
     rows = {"seats": capacities - taken, "outside": taken}
-    for identity in sorted(entries, key=_entry):
-        tickets = entries[identity].tickets()
-        rows[_entry(identity).hex()] = Counter(
+    for registration_id in sorted(entries, key=_entry):
+        tickets = entries[registration_id].tickets()
+        rows[_entry(registration_id).hex()] = Counter(
             pool for ticket in tickets for pool in pools_of[ticket.category]
         )
     return "".join(
@@ -108,7 +108,7 @@ def check_places(
             signature = signature_of(_deciding_round(draw)) if uses_beacon else None
             fixed = lists[fact.event]
             order = expected_order(fixed.entries, fixed.file, draw.secret or "", signature)
-            places |= {identity: place for place, identity in enumerate(order, start=1)}
+            places |= {registration_id: place for place, registration_id in enumerate(order, start=1)}
         elif fact.reason == DRAWN and registration is not None and registration.entry:
             place, expected = registration.entry.place, places.get(registration.id)
             if place != expected:
@@ -116,7 +116,11 @@ def check_places(
 
 
 def _deciding_round(draw: DrawProgress) -> int:
-    """By our clock, the one after the last round that appears less than 30 s after the choice."""
+    """Return the beacon round that decides the draw.
+
+    It is the first round due at least 30 s after the round was fixed, and at least 11 after the latest known
+    one.
+    """
     by_clock = ((draw.round_fixed_ms or 0) + 29_999 - QUICKNET.genesis_ms) // QUICKNET.period_ms + 2
     return max(by_clock, (draw.latest_round or 0) + 11)
 
@@ -124,7 +128,7 @@ def _deciding_round(draw: DrawProgress) -> int:
 def check_winners(
     facts: Iterable[NumberedFact], fixed: FixedList, draw: DrawProgress, results: str
 ) -> Iterator[str]:
-    """The winners are those that the published files give, and get what they asked for at closing."""
+    """Check that the winners match the published files, and get what they had requested at closing."""
     decided = {
         order.id: order
         for numbered in facts
@@ -132,19 +136,22 @@ def check_winners(
     }
     rows = {name: list(map(int, row.split(","))) for name, row in map(str.split, fixed.file.splitlines())}
     published, seats = dict(map(str.split, results.splitlines())), rows["seats"]
-    for identity in expected_order(fixed.entries, fixed.file, draw.secret or "", draw.signature):
-        outcome, after = published.get(_entry(identity).hex(), "missing"), decided.get(identity)
+    for registration_id in expected_order(fixed.entries, fixed.file, draw.secret or "", draw.signature):
+        outcome, after = published.get(_entry(registration_id).hex(), "missing"), decided.get(registration_id)
         if "_by_organizer" in outcome and after is None:
             continue
-        left = [free - asked for free, asked in zip(seats, rows[_entry(identity).hex()], strict=True)]
+        left = [
+            free - requested
+            for free, requested in zip(seats, rows[_entry(registration_id).hex()], strict=True)
+        ]
         expected, seats = ("won", left) if min(left) >= 0 else ("waitlisted", seats)
-        if outcome == "withdrawn_by_entrant" and after is None:  # it has used its turn all the same
+        if outcome == "withdrawn_by_entrant" and after is None:  # the entry still uses its turn
             continue
-        real = "skipped" if after is None else "won" if after.status in SEATED else "waitlisted"
-        if not expected == real == outcome:
-            yield f"{identity} is {real} and published as {outcome}, but the files give {expected}"
-        if after is not None and _request(after) != _request(fixed.entries[identity]):
-            yield f"{identity} changed between closing and its result"
+        actual = "skipped" if after is None else "won" if after.status in SEATED else "waitlisted"
+        if not expected == actual == outcome:
+            yield f"{registration_id} is {actual} and published as {outcome}, but the files give {expected}"
+        if after is not None and _request(after) != _request(fixed.entries[registration_id]):
+            yield f"{registration_id} changed between closing and its result"
 
 
 def _request(registration: Registration) -> tuple[str, ...]:
@@ -152,7 +159,7 @@ def _request(registration: Registration) -> tuple[str, ...]:
 
 
 def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
-    """Every entrant who is not erased gets one notice of their result."""
+    """Check that every entrant who is not erased gets exactly one notice of their result."""
     sent: Counter[tuple[int, int, str]] = Counter()
     for notice in notices:
         partition = FOLLOW_UPS - notice.partition if notice.is_delayed_result else notice.partition

@@ -1,4 +1,7 @@
-"""A history: every request with its answer, and the exported ledger."""
+"""The recorded history of a test run: every request with its response, and the exported ledger.
+
+As in the API, `seats` fields hold tickets, and `category` is a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ class Kind(StrEnum):
 
 
 REPEATS = frozenset({Kind.DUPLICATE, Kind.RETRY})
-"""Same key and body as an earlier request: it must get the same answer and have no second effect."""
+"""The kinds that repeat an earlier key and body. They must get the same answer and have no effect."""
 
 
 class Outcome(StrEnum):
@@ -45,7 +48,7 @@ ANSWERED = frozenset({Outcome.ACCEPTED, Outcome.REFUSED, Outcome.KEY_REUSED})
 
 @dataclass(frozen=True, slots=True)
 class ObservedTicket:
-    """A seat of a registration, as an answer or the export shows it."""
+    """A ticket as shown in a response or in the export."""
 
     number: int
     category: str
@@ -117,10 +120,10 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class EventRules:
-    """The event's rules as clients see them. `categories` maps each category to its pools.
+    """The event's rules as clients see them. `categories` maps each ticket type to its pools.
 
-    With `exclusive`, only this run changed the event, so a replay can explain everything. `where_short`: in a
-    strict event, people only wait behind others for pools that are short, as in new events.
+    `exclusive` means that only this run changed the event, so a replay can explain everything. `where_short`
+    means that on a strict waitlist, a party blocks only the pools that have too few seats for it.
     """
 
     event: str
@@ -191,12 +194,12 @@ class History:
         for attempt in self.attempts:
             if attempt.kind is Kind.OTHER_BODY:
                 continue
-            asked = commands.get(attempt.key)
-            if asked is None:
-                asked = commands[attempt.key] = CommandAttempts(attempt, [])
-            asked.attempts.append(attempt)
-            if asked.decided is None and attempt.answer is not None:
-                asked.decided = attempt
+            command = commands.get(attempt.key)
+            if command is None:
+                command = commands[attempt.key] = CommandAttempts(attempt, [])
+            command.attempts.append(attempt)
+            if command.decided is None and attempt.answer is not None:
+                command.decided = attempt
         return commands
 
 
@@ -242,12 +245,12 @@ _decoder = msgspec.json.Decoder(Body)
 
 
 def read_answer(status: int, body: bytes) -> tuple[Outcome, Answer | None, str]:
-    """Return the outcome, the decision if there is one, and a detail for people."""
+    """Parse a response into its outcome, its decision if any, and a human-readable detail."""
     return _read(status, lambda: _decoder.decode(body))
 
 
 def read_value(status: int, value: Any) -> tuple[Outcome, Answer | None, str]:
-    """Do the same with a body that is already decoded."""
+    """Parse a response like `read_answer`, from a body that is already decoded."""
     return _read(status, lambda: msgspec.convert(value, Body))
 
 

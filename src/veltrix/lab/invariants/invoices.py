@@ -1,5 +1,7 @@
-"""Checks that an event's invoices are numbered without gaps, never change, add up to what people have to pay,
-and are not about money that is for no place."""
+"""Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
+
+`seats` holds a registration's tickets, or an invoice line's ticket numbers.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,8 @@ from veltrix.domain.rules.bridge.accounts import account_of
 def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
     """Check the facts of one partition."""
     events: dict[str, Event] = {}
-    written: dict[str, tuple[Invoice, ...]] = {}
-    last: dict[str, int] = {}
+    issued: dict[str, tuple[Invoice, ...]] = {}
+    last_number: dict[str, int] = {}
     for numbered in facts:
         fact, after = numbered.fact, numbered.fact.registration
         if fact.event_after is not None:
@@ -29,27 +31,27 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if after is None or not after.invoices:
             continue
         where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}"
-        before = written.get(after.id, tuple(each for each in after.invoices[:1] if each.received))
+        before = issued.get(after.id, tuple(invoice for invoice in after.invoices[:1] if invoice.received))
         if after.invoices[: len(before)] != before:
             yield f"{where}: an invoice changed"
         for invoice in after.invoices[len(before) :]:
-            if invoice.number != last.get(fact.event, 0) + 1:
-                yield f"{where}: invoice {invoice.number} follows {last.get(fact.event, 0)}"
-            last[fact.event] = invoice.number
-        written[after.id] = after.invoices
+            if invoice.number != last_number.get(fact.event, 0) + 1:
+                yield f"{where}: invoice {invoice.number} follows {last_number.get(fact.event, 0)}"
+            last_number[fact.event] = invoice.number
+        issued[after.id] = after.invoices
         if len(after.invoices) > len(before):
-            yield from (f"{where}: {wrong}" for wrong in _unsold(after, before))
+            yield from (f"{where}: {violation}" for violation in _unsold(after, before))
         if after.account is not UNSET:
-            yield from (f"{where}: {wrong}" for wrong in _wrong_order_sums(after, after.account))
+            yield from (f"{where}: {violation}" for violation in _wrong_order_sums(after, after.account))
             continue
         # `check_shared_invoices` checks these.
-        waits = reaches_beyond(after.invoices[-1], after) and len(after.invoices) == len(before)
-        if events[fact.event].status is not EventStatus.CANCELLED and not waits:
-            yield from (f"{where}: {wrong}" for wrong in _wrong_sum(after))
+        awaits_correction = reaches_beyond(after.invoices[-1], after) and len(after.invoices) == len(before)
+        if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
+            yield from (f"{where}: {violation}" for violation in _wrong_sum(after))
 
 
 def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Check that each order's invoices less credit notes equal its charges, once nothing is on its way."""
+    """Check that each order's invoices minus credit notes equal its charges at the end of a run."""
     events, registrations = dict[str, Event](), dict[str, Registration]()
     for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None:
@@ -70,7 +72,7 @@ def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
 
 
 def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
-    """Find paid orders that still wait for the invoice that was requested, once nothing is on its way."""
+    """Report paid orders whose requested invoice has not been issued by the end of a run."""
     paid, unpaid = set[str](), set[str]()
     for registration in registrations:
         if (account := registration.account) is not UNSET and registration.status in SEATED:
@@ -81,7 +83,7 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
 
 
 def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[str]:
-    """The decider keeps an invoice correct at once while all its seats are in this registration."""
+    """Check that invoices limited to this registration match its charges after every decision."""
     for order in () if _was_split(registration) else invoiced_orders(registration):
         documents = invoices_of(registration, order)
         invoiced_minor = _balance_minor(documents)
@@ -101,10 +103,12 @@ def _was_split(registration: Registration) -> bool:
 
 
 def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Under old rules, compare the documents of each booking with what its dates cost, once nothing is on its
-    way. Nobody has to pay for an event that is cancelled."""
+    """Compare each booking's invoices under old rules with the cost of its dates, at the end of a run.
+
+    Cancelled events cost nothing.
+    """
     bookings, cancelled = defaultdict[str, dict[str, Registration]](dict), set[str]()
-    for fact in (each.fact for each in facts):
+    for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
             cancelled.add(fact.event)
         if fact.registration is not None and fact.registration.booking is not UNSET:
@@ -112,26 +116,33 @@ def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
     for booking, dates in bookings.items():
         if any(registration.account is not UNSET for registration in dates.values()):
             continue
-        if not any(other_lines(invoice, each) for each in dates.values() for invoice in each.invoices or ()):
+        if not any(other_lines(invoice, date) for date in dates.values() for invoice in date.invoices or ()):
             continue
-        written = [invoice for each in dates.values() for invoice in each.invoices or ()]
-        sum_minor = _balance_minor(written)
+        issued = [invoice for date in dates.values() for invoice in date.invoices or ()]
+        sum_minor = _balance_minor(issued)
         costs = [
-            (0 if each.event in cancelled else each.total_minor(), _paid(each)) for each in dates.values()
+            (0 if date.event in cancelled else date.total_minor(), _paid(date)) for date in dates.values()
         ]
         least_minor, most_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
         if not least_minor <= sum_minor <= most_minor:
             yield f"{booking}: its invoices add up to {sum_minor}, and not to {least_minor} to {most_minor}"
 
 
-def _paid(found: Registration) -> int:
-    return 0 if found.payment is UNSET else found.payment.paid_minor
+def _paid(registration: Registration) -> int:
+    return 0 if registration.payment is UNSET else registration.payment.paid_minor
 
 
 def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
-    """Say which places are on a new invoice although nobody has them, nothing of their price is kept, and the
-    invoice before did not have them."""
-    known = {seat for each in before[-1:] if not each.cancels for line in each.lines for seat in line.seats}
+    """Report tickets newly added to an invoice although nobody holds them and no money is retained for
+    them.
+    """
+    already_invoiced = {
+        number
+        for invoice in before[-1:]
+        if not invoice.cancels
+        for line in invoice.lines
+        for number in line.seats
+    }
     sold = {
         ticket.number
         for ticket in after.seats
@@ -139,24 +150,25 @@ def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
     }
     if after.account is not UNSET and after.status is not RegistrationStatus.EXPIRED:
         sold |= {funds.seat for funds in after.account.funds if funds.pot is Pot.UNDECIDED}
-    new = [line for each in (after.invoices or ())[-1:] if not each.cancels for line in each.lines]
-    own = {ticket.number for ticket in after.seats}
-    for line in new:
-        if not line.event and (wrong := own.intersection(line.seats) - sold - known):
-            yield f"{sorted(wrong)} are on a new invoice, and nobody has them"
+    new_lines = [
+        line for invoice in (after.invoices or ())[-1:] if not invoice.cancels for line in invoice.lines
+    ]
+    ticket_numbers = {ticket.number for ticket in after.seats}
+    for line in new_lines:
+        if not line.event and (unsold := ticket_numbers.intersection(line.seats) - sold - already_invoiced):
+            yield f"{sorted(unsold)} are on a new invoice, and nobody has them"
 
 
 def _wrong_sum(after: Registration) -> Iterator[str]:
-    """Say if the documents add up to less than what the places cost, or to more than that or what was
-    paid."""
+    """Report an invoiced total that is below the price, or above both the price and the amount paid."""
     if any(ticket.passed_on for ticket in after.seats):
-        return  # these are on the invoice, although another registration pays for them
-    own = {ticket.number for ticket in after.seats}
+        return  # transferred tickets stay on the invoice, but count in another registration
+    ticket_numbers = {ticket.number for ticket in after.seats}
     sum_minor = sum(
-        (-1 if each.cancels else 1) * line.price_minor * len(line.seats)
-        for each in after.invoices or ()
-        for line in each.lines
-        if line.seats[0] in own
+        (-1 if invoice.cancels else 1) * line.price_minor * len(line.seats)
+        for invoice in after.invoices or ()
+        for line in invoice.lines
+        if line.seats[0] in ticket_numbers
     )
     total_minor, paid_minor = after.total_minor(), _paid(after)
     if not total_minor <= sum_minor <= max(total_minor, paid_minor):

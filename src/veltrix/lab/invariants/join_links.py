@@ -16,8 +16,10 @@ from veltrix.ports.notification.notices import Notice
 def leaked_join_links(
     facts: Iterable[NumberedFact], notices: Iterable[Notice], mails: Mapping[str, Mail]
 ) -> Iterator[str]:
-    """A mail may show its registration as of its fact or later, so it must have been confirmed then.
-    `mails` are by notice."""
+    """Report mails that reveal the join link to somebody without a ticket. `mails` is keyed by notice id.
+
+    A mail may reflect any version of its registration from its fact on, so one of these must be confirmed.
+    """
     urls, versions = dict[str, str](), defaultdict[str, list[tuple[int, Registration]]](list)
     for numbered in facts:
         fact = numbered.fact
@@ -41,6 +43,6 @@ def _has_ticket(person: str, registration: Registration) -> bool:
 
 
 def _decoded(mail: Mail) -> bytes:
-    """All parts, with the folded lines of calendar entries joined."""
+    """Return all decoded parts of a mail, with the folded lines of calendar entries joined."""
     parts = [part for part in message_from_bytes(mail.content).walk() if not part.is_multipart()]
     return b"".join(cast(bytes, part.get_payload(decode=True)) for part in parts).replace(b"\r\n ", b"")

@@ -42,7 +42,7 @@ def check_partition(records: PartitionRecords) -> Iterator[str]:
 
 
 def one_decision_an_offset(records: PartitionRecords) -> Iterator[str]:
-    """Each offset has one decision, in the order of the log."""
+    """Check that each offset has exactly one decision, in log order."""
     for index, decision in enumerate(records.decisions, records.first):
         if decision.offset != index:
             where = f"partition {records.partition}"
@@ -51,25 +51,28 @@ def one_decision_an_offset(records: PartitionRecords) -> Iterator[str]:
 
 
 def one_first_decision_a_command(records: PartitionRecords) -> Iterator[str]:
-    """A command is decided once; what comes again names that decision, and is the same request or refused."""
+    """Check that a command is decided once, and that repeats refer to that decision.
+
+    A repeat must be a duplicate if its fingerprint matches, and a reused key otherwise.
+    """
     first: dict[str, Decision] = {}
     for decision in records.decisions:
         where = f"partition {records.partition} offset {decision.offset}"
         if not decision.command:
             continue
-        before = first.setdefault(decision.command, decision)
+        prior = first.setdefault(decision.command, decision)
         if decision.outcome not in _REPEATED:
-            if before is not decision:
-                yield f"{where}: {decision.command} was decided at {before.offset} already"
+            if prior is not decision:
+                yield f"{where}: {decision.command} was decided at {prior.offset} already"
             continue
-        if before is decision or decision.original != before.offset:
-            yield f"{where}: repeats {decision.original}, but {decision.command} was first at {before.offset}"
-        elif (decision.outcome is Outcome.DUPLICATE) != (decision.fingerprint == before.fingerprint):
+        if prior is decision or decision.original != prior.offset:
+            yield f"{where}: repeats {decision.original}, but {decision.command} was first at {prior.offset}"
+        elif (decision.outcome is Outcome.DUPLICATE) != (decision.fingerprint == prior.fingerprint):
             yield f"{where}: {decision.outcome}, which its body is not"
 
 
 def time_goes_forward(records: PartitionRecords) -> Iterator[str]:
-    """Log time runs backward only when it is corrected."""
+    """Check that log time goes backward only in a time correction."""
     last_ms = 0
     for decision in records.decisions:
         corrected = decision.kind == _CORRECT and decision.outcome not in _REPEATED
@@ -81,7 +84,7 @@ def time_goes_forward(records: PartitionRecords) -> Iterator[str]:
 
 
 def rules_by_the_log(records: PartitionRecords) -> Iterator[str]:
-    """Another rules version starts behind a command that adopts it, and nowhere else."""
+    """Check that the rules version changes only directly after an accepted `AdoptRules` command."""
     version, adopting = None, False
     for decision in records.decisions:
         if version is not None and decision.rules_version != version and not adopting:
@@ -94,7 +97,7 @@ def rules_by_the_log(records: PartitionRecords) -> Iterator[str]:
 
 
 def facts_follow_decisions(records: PartitionRecords) -> Iterator[str]:
-    """Facts are numbered without gaps, and each stands where its decision says."""
+    """Check that facts are numbered without gaps and match the ranges that their decisions state."""
     for index, fact in enumerate(records.facts, 1):
         if fact.seq != index:
             yield f"partition {records.partition}: fact {fact.seq} found instead of {index}"
@@ -123,8 +126,7 @@ def last_continuations(records: PartitionRecords) -> dict[str, int]:
 
 
 def none_quarantined(records: PartitionRecords) -> Iterator[str]:
-    """No decision raised an error and no constraint rejected one. Only true if nobody writes invalid
-    records."""
+    """Check that no log record was quarantined. This holds only if nobody writes invalid records."""
     for decision in records.decisions:
         if decision.outcome is Outcome.QUARANTINED:
             yield f"partition {records.partition} offset {decision.offset}: quarantined: {decision.detail}"
@@ -165,9 +167,9 @@ class LedgerMonitor:
             if head.rules_version < Since.TIME_CORRECTION:
                 names.append("log_time_ms")
             for name in names:
-                was, now = getattr(before, name), getattr(head, name)
-                if now < was:
-                    yield f"{where}: {name} went back from {was} to {now}"
+                old, new = getattr(before, name), getattr(head, name)
+                if new < old:
+                    yield f"{where}: {name} went back from {old} to {new}"
         if decisions != head.next_offset - self.first:
             yield f"{where}: {decisions} decisions at offset {head.next_offset}: not one transaction"
         if facts != head.next_seq - 1:
@@ -176,17 +178,17 @@ class LedgerMonitor:
             yield f"{where}: facts are published up to {head.relayed_seq}, and {head.next_seq - 1} exist"
 
     def pools(self, pools: Iterable[Pool]) -> Iterator[str]:
-        """Check that no pool exceeds its ceiling, and that no ceiling was raised to fit what was given."""
+        """Check that no pool exceeds its ceiling, and that no ceiling was raised to hide overselling."""
         for pool in pools:
             key = pool.event, pool.key
             before = self.ceilings.get(key, pool.capacity)
-            most = max(pool.capacity, min(before, pool.taken))
-            self.ceilings[key] = most
-            if not 0 <= pool.taken <= most:
-                yield f"pool {pool.key} of {pool.event}: {pool.taken} taken, {most} allowed"
-                self.ceilings[key] = max(most, pool.taken)  # said once
-            elif pool.ceiling != most:
-                yield f"pool {pool.key} of {pool.event}: its ceiling is {pool.ceiling}, not {most}"
+            allowed = max(pool.capacity, min(before, pool.taken))
+            self.ceilings[key] = allowed
+            if not 0 <= pool.taken <= allowed:
+                yield f"pool {pool.key} of {pool.event}: {pool.taken} taken, {allowed} allowed"
+                self.ceilings[key] = max(allowed, pool.taken)  # report only once
+            elif pool.ceiling != allowed:
+                yield f"pool {pool.key} of {pool.event}: its ceiling is {pool.ceiling}, not {allowed}"
 
     def committed(self, partition: int, term: Term) -> Iterator[str]:
         """Check that a batch was written under the newest term."""

@@ -29,7 +29,7 @@ class _Party:
 
 @dataclass(slots=True)
 class _Model:
-    """The model's state. `waiting` is in order of arrival; `lines` counts the parties that need the same."""
+    """The model's state. `waiting` is in order of arrival; `lines` counts the waiting parties by need."""
 
     rules: EventRules
     free: Counter[str]
@@ -42,19 +42,22 @@ class _Model:
         return all(self.free[pool] >= seats for pool, seats in need.items())
 
     def decide(self, email: str, need: Counter[str]) -> str:
-        """Return what a new registration gets."""
+        """Return the status or refusal that a new registration gets."""
         if self.rules.one_per_email and self.people[email]:
             return "already_registered"
         if self.fits(need) and not self.must_wait_behind(need):
             return _SEATED
-        could_ever = all(self.rules.capacities[pool] >= seats for pool, seats in need.items())
-        if self.rules.waitlist is None or not could_ever:
+        fits_capacity = all(self.rules.capacities[pool] >= seats for pool, seats in need.items())
+        if self.rules.waitlist is None or not fits_capacity:
             return "full"
         return _WAITS if len(self.waiting) < self.rules.waitlist else "waitlist_full"
 
     def must_wait_behind(self, need: Counter[str]) -> bool:
-        """Return whether earlier parties have priority. Strict: if any waits for one of these pools, or
-        that is short for them. Skip: if any waiting party fits."""
+        """Return whether earlier parties have priority.
+
+        On a strict waitlist, a party has priority if it waits for one of these pools (with `where_short`, one
+        that has too few seats for it). Otherwise, any waiting party that fits has priority.
+        """
         for line, waiting in self.lines.items():
             if not waiting:
                 continue
@@ -108,11 +111,11 @@ def is_complete(history: History) -> bool:
         history.rules.exclusive
         and not history.rules.holds
         and all(
-            each.answer is not None or each.retried
-            for each in history.attempts
-            if each.kind is not Kind.OTHER_BODY
+            attempt.answer is not None or attempt.retried
+            for attempt in history.attempts
+            if attempt.kind is not Kind.OTHER_BODY
         )
-        and all(asked.decided is not None for asked in history.commands.values())
+        and all(command.decided is not None for command in history.commands.values())
     )
 
 
@@ -135,29 +138,29 @@ def differences_from_model(history: History) -> Iterator[str]:
                 return
             continue
         need: Counter[str] = Counter()
-        for category in attempt.categories:
-            need.update(history.rules.categories[category])
+        for ticket_type in attempt.categories:
+            need.update(history.rules.categories[ticket_type])
         expected = model.decide(attempt.email, need)
-        told = answer.refusal or (_WAITS if answer.status == _WAITS else _SEATED)
-        if told != expected:
+        actual = answer.refusal or (_WAITS if answer.status == _WAITS else _SEATED)
+        if actual != expected:
             differed = True
-            yield f"offset {offset}, {attempt.email}: told {told}; in order of arrival it is {expected}"
+            yield f"offset {offset}, {attempt.email}: told {actual}; in order of arrival it is {expected}"
         if not answer.refusal:
-            model.admit(_Party(answer.registration, attempt.email, need, told))
+            model.admit(_Party(answer.registration, attempt.email, need, actual))
     if differed:
         return  # what follows from a wrong decision is not counted again
     for row in history.ledger or ():
         party = model.parties.get(row.id)
-        where = None if party is None else party.where
-        stands = {"confirmed": _SEATED, "held": _SEATED, "waitlisted": _WAITS}.get(row.status)
-        if where != stands:
-            yield f"{row.id}: exported as {row.status}; in order of arrival it is {where or 'gone'}"
+        modelled = None if party is None else party.where
+        exported = {"confirmed": _SEATED, "held": _SEATED, "waitlisted": _WAITS}.get(row.status)
+        if modelled != exported:
+            yield f"{row.id}: exported as {row.status}; in order of arrival it is {modelled or 'gone'}"
 
 
 def _by_arrival(history: History) -> list[tuple[int, Attempt]]:
     """Return one attempt for each command, in the order of the log."""
-    known: dict[str, tuple[int, Attempt]] = {}
+    by_key: dict[str, tuple[int, Attempt]] = {}
     for attempt in history.attempts:
         if attempt.answer is not None and attempt.kind is not Kind.OTHER_BODY:
-            known.setdefault(attempt.key, (attempt.answer.offset, attempt))
-    return sorted(known.values(), key=lambda each: each[0])
+            by_key.setdefault(attempt.key, (attempt.answer.offset, attempt))
+    return sorted(by_key.values(), key=lambda pair: pair[0])

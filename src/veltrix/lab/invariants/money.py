@@ -1,5 +1,6 @@
-"""Checks that money is neither lost nor counted twice, that whoever paid keeps the seat, and that a passed-on
-ticket has one owner."""
+"""Invariants of money: none is lost or counted twice, paid tickets do not expire, refund terms are
+honoured, and a transferred ticket has one owner.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +22,15 @@ from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules_versions import Since
 
 KEEPS_SEATS: Final = 6
-"""The rules version from which on an unclear payment keeps a seat, and an unpaid ticket can be passed on."""
+"""The first rules version in which an unclear payment keeps its seat and unpaid tickets can be
+transferred.
+"""
 _NEARLY: Final = 0.9
 
 
 @dataclass(slots=True)
 class _Books:
-    """What the facts say about money so far: each event, and each registration after its last fact."""
+    """The latest state of each event and registration, rebuilt from the facts."""
 
     rules: int = 1
     events: dict[str, EventSpec] = field(default_factory=dict)
@@ -39,36 +42,36 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
     the money, by its offset in the log."""
     books = _Books()
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
-        numbered = list(decision)
-        more_minor = 0
-        for each in numbered:
-            fact, after = each.fact, each.fact.registration
+        decision_facts = list(decision)
+        change_minor = 0
+        for numbered in decision_facts:
+            fact, after = numbered.fact, numbered.fact.registration
             books.rules = fact.rules_version or books.rules
             if fact.event_after is not None:
                 books.events[fact.event] = fact.event_after.spec
             if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
                 continue
             before = books.known.get(after.id)
-            more_minor += _paid(after) - _paid(before)
-            for wrong in (
+            change_minor += _paid(after) - _paid(before)
+            for violation in (
                 _unbalanced(books, fact, before),
-                _lost_seat(books, each, before),
-                _broken(books, each, before),
+                _lost_seat(books, numbered, before),
+                _broken(books, numbered, before),
             ):
-                if wrong:
-                    yield f"fact {each.partition}-{each.seq} ({fact.kind}) of {after.id}: {wrong}"
+                if violation:
+                    yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"
             books.known[after.id] = after
-        if more_minor != recorded.get(offset, 0):
+        if change_minor != recorded.get(offset, 0):
             yield (
-                f"the decision at {numbered[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
-                f"and people have {more_minor} more"
+                f"the decision at {decision_facts[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
+                f"and people have {change_minor} more"
             )
         if books.rules >= KEEPS_SEATS:
-            yield from _two_owners([each.fact for each in numbered])
+            yield from _two_owners([numbered.fact for numbered in decision_facts])
 
 
 def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Find unpaid charges for cancelled events, once nothing is on its way. Old rules do not remove them."""
+    """Report unpaid charges left on cancelled events at the end of a run. Old rules are exempt."""
     rules, cancelled = dict[int, int](), dict[str, EventSpec]()
     registrations: dict[str, tuple[int, Registration]] = {}
     for numbered in facts:
@@ -90,9 +93,9 @@ def _paid(registration: Registration | None) -> int:
 
 
 def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
-    """Say if the account does not hold what was paid, or the fact's entries do not explain its change."""
+    """Return a violation if the account differs from the amount paid, or the entries from its change."""
     after = fact.registration
-    assert after is not None, "it is about a registration"
+    assert after is not None, "the fact must concern a registration"
     held_minor = account_of(books.events[fact.event], after).funds_minor(*Pot)
     if held_minor != _paid(after):
         return f"{_paid(after)} is paid, and its account holds {held_minor}"
@@ -122,7 +125,7 @@ def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
 
 
 def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
-    """Say if the clock took the seat of somebody who had paid almost everything, before the event began."""
+    """Return a violation if an almost fully paid registration expired before the event began."""
     if books.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
         return ""
     if before is None or numbered.log_time_ms >= books.events[numbered.fact.event].starts_ms():
@@ -138,7 +141,7 @@ def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | Non
 
 
 def _broken(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
-    """Say if somebody was not promised what the event said, or if more is kept than was promised."""
+    """Return a violation if the promised refund terms differ from the event's, or a fee exceeds them."""
     after = numbered.fact.registration
     if after is None or after.payment is UNSET:
         return ""
@@ -146,28 +149,36 @@ def _broken(books: _Books, numbered: NumberedFact, before: Registration | None) 
     if before is None:
         spec = books.events[numbered.fact.event]
         wanted = (
-            [each.percent for each in spec.refund_steps]
+            [step.percent for step in spec.refund_steps]
             if spec.returning and spec.returning_until is None
             else []
         )
-        own = numbered.fact.kind is not FactKind.REGISTRATION_RECEIVED
-        return f"{wanted} was promised, not {promised}" if own and len(promised) != len(wanted) else ""
+        is_purchase = numbered.fact.kind is not FactKind.REGISTRATION_RECEIVED
+        return (
+            f"{wanted} was promised, not {promised}" if is_purchase and len(promised) != len(wanted) else ""
+        )
     if after.booking and after.source is Source.PUBLIC and books.events[numbered.fact.event].series:
-        return ""  # of a course that is partly paid, the first occurrences bear the fee of all
-    percent = max((each.percent for each in promised if numbered.log_time_ms < each.until_ms), default=0)
-    moved = books.events[numbered.fact.event].full_refund
-    if moved is not None and bought_ms(before) <= moved.before_ms and numbered.log_time_ms < moved.until_ms:
+        return ""  # in a partly paid course, the first occurrences bear the whole fee
+    percent = max((step.percent for step in promised if numbered.log_time_ms < step.until_ms), default=0)
+    full_refund = books.events[numbered.fact.event].full_refund
+    if (
+        full_refund is not None
+        and bought_ms(before) <= full_refund.before_ms
+        and numbered.log_time_ms < full_refund.until_ms
+    ):
         percent = 100
-    for had, ticket in zip(before.seats, after.seats, strict=False):
-        if ticket.kept_minor and had.kept_minor is UNSET:
-            most_minor = ticket.price_minor - ticket.price_minor * percent // 100
-            if ticket.kept_minor > most_minor:
-                return f"{ticket.kept_minor} of seat {ticket.number} is kept, and at most {most_minor} may be"
+    for old_ticket, ticket in zip(before.seats, after.seats, strict=False):
+        if ticket.kept_minor and old_ticket.kept_minor is UNSET:
+            max_fee_minor = ticket.price_minor - ticket.price_minor * percent // 100
+            if ticket.kept_minor > max_fee_minor:
+                return (
+                    f"{ticket.kept_minor} of seat {ticket.number} is kept, and at most {max_fee_minor} may be"
+                )
     return ""
 
 
 def _two_owners(decision: list[Fact]) -> Iterator[str]:
-    """Find single tickets that were passed on and still belong to the giver, or to nobody."""
+    """Report transferred tickets that still belong to the previous holder, or to nobody."""
     received = {
         fact.registration.id
         for fact in decision

@@ -20,8 +20,7 @@ OVER: Final = frozenset(
 Place = tuple[int, int]
 """(partition, sequence number) of a fact."""
 CLOCKS_APART_S: Final = 3 * limits.NOTICE_CLOCK_ANSWER_S
-"""A lease may seem to end this much earlier, since processes learn the store's time from answers that take
-time."""
+"""How much earlier a lease may seem to end, because processes read the store's clock with some latency."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +39,7 @@ def wrong_notice_counts(
     facts: Iterable[NumberedFact], states: Iterable[NoticeState], channels: int = 1
 ) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
-    found: dict[Place, Counter[str]] = defaultdict(Counter)
+    counts_by_fact: dict[Place, Counter[str]] = defaultdict(Counter)
     delayed: set[Place] = set()
     for state in states:
         notice, partition = state.notice, state.notice.partition
@@ -51,7 +50,7 @@ def wrong_notice_counts(
             partition = FOLLOW_UPS - partition
         elif partition < 0:  # a reminder to pay, or from an admin action
             continue
-        found[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
+        counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
     known: set[Place] = set()
     facts = list(facts)
     holders = {
@@ -60,35 +59,35 @@ def wrong_notice_counts(
         if (registration := fact.fact.registration) is not None
     }
     for fact in facts:
-        place = fact.partition, fact.seq
-        known.add(place)
-        ours = found.get(place, Counter())
+        position = fact.partition, fact.seq
+        known.add(position)
+        counts = counts_by_fact.get(position, Counter())
         yield from (
-            f"fact {place[0]}-{place[1]}: {count} notices to one recipient"
-            for count in ours.values()
+            f"fact {position[0]}-{position[1]}: {count} notices to one recipient"
+            for count in counts.values()
             if count > 1
         )
-        if place in delayed and not delays_payment_request(fact.fact):
-            yield f"fact {place[0]}-{place[1]}: its notice was delayed, but asks for no online payment"
+        if position in delayed and not delays_payment_request(fact.fact):
+            yield f"fact {position[0]}-{position[1]}: its notice was delayed, but asks for no online payment"
         if fan_out(fact.fact) is not None:
-            continue  # to whom depends on who was there when each page was made
-        told = _recipient_count(fact.fact, holders) * channels
-        if told != ours.total():
-            where = f"fact {place[0]}-{place[1]} ({fact.fact.kind})"
-            yield f"{where}: {ours.total()} notices for {told} recipients"
-    for place in found.keys() - known:
-        yield f"a notice of fact {place[0]}-{place[1]}, which does not exist"
+            continue  # the recipients depend on when each page of the fan-out was read
+        expected = _recipient_count(fact.fact, holders) * channels
+        if expected != counts.total():
+            where = f"fact {position[0]}-{position[1]} ({fact.fact.kind})"
+            yield f"{where}: {counts.total()} notices for {expected} recipients"
+    for position in counts_by_fact.keys() - known:
+        yield f"a notice of fact {position[0]}-{position[1]}, which does not exist"
 
 
 def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
-    """Present and previous holders. `holders` has each person by registration and order."""
+    """Count the current and previous holders to notify. `holders` is keyed by registration and order."""
     present = [addressee.recipient for addressee in addressees(fact)]
     previous = {holders[buyer.registration, buyer.order] for _, buyer in buyer_notices(fact)}
     return len(present) + len(previous.difference(present))
 
 
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
-    """Find notices that have not ended, or were given up, when nothing is left to do."""
+    """Report notices that are unfinished or were given up at the end of a run."""
     for state in states:
         is_delayed = state.notice.is_delayed_request or state.notice.is_delayed_result
         is_reminder = state.notice.partition <= FOLLOW_UPS and not is_delayed
@@ -109,10 +108,10 @@ def stale_results(
     `before` and `after` are the notices' fences around the moment of recording; a recorded result changes the
     fence.
     """
-    said: dict[str, set[int]] = defaultdict(set)
+    reported_fences: dict[str, set[int]] = defaultdict(set)
     for result in results:
-        said[result.notice].add(result.fence)
-    for notice, fences in said.items():
+        reported_fences[result.notice].add(result.fence)
+    for notice, fences in reported_fences.items():
         if after[notice] != before[notice] and before[notice] not in fences:
             late = max(fences)
             yield f"notice {notice}: a result of claim {late} was recorded, and {before[notice]} is in force"
@@ -121,16 +120,16 @@ def stale_results(
 def early_claims(
     claimed: Iterable[Claimed], leases: Mapping[str, tuple[int, float]], now_s: float
 ) -> Iterator[str]:
-    """Find notices that were claimed as lost while another process still had them.
+    """Report notices that were reclaimed before another process's lease had expired.
 
-    `leases` has the previous claims: by notice its fence and when its lease ends. A fence that grew by more
-    than one had a result in between.
+    `leases` maps each notice to the fence (fencing token) and end of its previous lease. If the fence grew by
+    more than one, a result was recorded in between.
     """
-    for each in claimed:
-        fence, ends_s = leases.get(each.notice.id, (0, 0.0))
+    for claim in claimed:
+        fence, ends_s = leases.get(claim.notice.id, (0, 0.0))
         early_s = ends_s - now_s
-        if each.fence == fence + 1 and early_s > CLOCKS_APART_S:
-            yield f"notice {each.notice.id} was taken as lost {early_s:.1f} s before its lease was over"
+        if claim.fence == fence + 1 and early_s > CLOCKS_APART_S:
+            yield f"notice {claim.notice.id} was taken as lost {early_s:.1f} s before its lease was over"
 
 
 def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) -> Iterator[str]:
@@ -138,14 +137,14 @@ def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) 
     outcomes explain."""
     known: set[str] = set()
     for state in states:
-        notice, came = state.notice.id, arrived.get(state.notice.id, 0)
+        notice, deliveries = state.notice.id, arrived.get(state.notice.id, 0)
         known.add(notice)
-        if state.status is NoticeStatus.ACCEPTED and not came:
+        if state.status is NoticeStatus.ACCEPTED and not deliveries:
             yield f"notice {notice} is accepted and never arrived"
-        if came > state.attempts:
-            yield f"notice {notice} arrived {came} times in {state.attempts} attempts"
-        elif state.unknown is not None and came > 1 + state.unknown:
-            yield f"notice {notice} arrived {came} times, and {state.unknown} outcomes are unknown"
+        if deliveries > state.attempts:
+            yield f"notice {notice} arrived {deliveries} times in {state.attempts} attempts"
+        elif state.unknown is not None and deliveries > 1 + state.unknown:
+            yield f"notice {notice} arrived {deliveries} times, and {state.unknown} outcomes are unknown"
     for notice in sorted(arrived.keys() - known):
         yield f"a message of notice {notice} arrived, which does not exist"
 
@@ -153,8 +152,10 @@ def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) 
 def lost_mails(
     states: Iterable[NoticeState], refused: Container[str], returned: Container[str]
 ) -> Iterator[str]:
-    """Find mails that came back but are not shown as undelivered, and mails that were given up although their
-    recipient would take them. `refused` and `returned` have the notices that a recipient did not take."""
+    """Report bounced mails that are shown as accepted, and deliverable mails that were given up.
+
+    `refused` and `returned` are the ids of the notices that a recipient rejected or bounced.
+    """
     for state in states:
         notice, is_undelivered = state.notice.id, state.status is NoticeStatus.REFUSED
         if notice in returned and state.status is NoticeStatus.ACCEPTED:

@@ -1,4 +1,6 @@
-"""Check of cards: nobody uses more visits than they bought, and a visit is gone only with a seat."""
+"""Invariants of multi-visit passes (`card` in stored fields): nobody uses more visits than they bought,
+and each used visit pays for exactly one registration.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +14,14 @@ from veltrix.domain.passes import has_visit, pass_ids, state_of, visits_of
 
 
 def check_cards(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Compare the cards with the dates that were booked with them, once nothing is on its way. Visits to
-    dates that the organizer cancelled do not count: they come back later."""
-    last: dict[str, Registration] = {}
+    """Compare the passes with the registrations booked with them, at the end of a run.
+
+    Visits to dates that the organizer cancelled are ignored, because they are credited back later.
+    """
+    latest: dict[str, Registration] = {}
     specs: dict[str, EventSpec] = {}
     cancelled = set[str]()
-    for fact in (each.fact for each in facts):
+    for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None:
             specs[fact.event] = fact.event_after.spec
             if fact.event_after.status is EventStatus.CANCELLED:
@@ -25,25 +29,33 @@ def check_cards(facts: Iterable[NumberedFact]) -> Iterator[str]:
         after = fact.registration
         if after is None:
             continue
-        last[after.id] = after
+        latest[after.id] = after
         if after.card and len(after.card.uses) > (bought := visits_of(specs[after.event], after)):
             yield f"{after.id}: {len(after.card.uses)} visits are used, and {bought} were bought"
     visits: dict[str, list[Registration]] = defaultdict(list)
-    for each in last.values():
-        if each.visit and has_visit(each) and each.status is not RegistrationStatus.REFUSED:
-            visits[each.visit.id].append(each)
+    for registration in latest.values():
+        if (
+            registration.visit
+            and has_visit(registration)
+            and registration.status is not RegistrationStatus.REFUSED
+        ):
+            visits[registration.visit.id].append(registration)
     passes: dict[str, list[Registration]] = defaultdict(list)
-    for card in last.values():
-        for use in state_of(card).uses:
-            passes[use.id].append(card)
+    for visit_pass in latest.values():
+        for use in state_of(visit_pass).uses:
+            passes[use.id].append(visit_pass)
             if not visits[use.id] and use.event not in cancelled:
-                yield f"{card.id}: the visit {use.id} is gone, and nobody has a seat for it"
-    for visit, places in visits.items():
-        seated = [each for each in places if each.status in ACTIVE and each.event not in cancelled]
-        for each in seated:
-            assert each.visit, "only those were chosen"
-            if not any(each.visit.card in pass_ids(card) for card in passes[visit]):
-                yield f"{each.id}: the seat has no visit of {each.visit.card}"
+                yield f"{visit_pass.id}: the visit {use.id} is gone, and nobody has a seat for it"
+    for visit, registrations in visits.items():
+        seated = [
+            registration
+            for registration in registrations
+            if registration.status in ACTIVE and registration.event not in cancelled
+        ]
+        for registration in seated:
+            assert registration.visit, "only registrations with a visit were collected"
+            if not any(registration.visit.card in pass_ids(visit_pass) for visit_pass in passes[visit]):
+                yield f"{registration.id}: the seat has no visit of {registration.visit.card}"
         if len(passes[visit]) > 1:
             yield f"{visit}: {len(passes[visit])} passes pay for one visit"
         if len(seated) > 1:

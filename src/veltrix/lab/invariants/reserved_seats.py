@@ -1,9 +1,9 @@
-"""Laws of reserved seats. They share only the plan's parser with the rules.
+"""Invariants of reserved seats (`ticket.spot`). Only the seating plan parser is shared with the decider.
 
-1. No spot has two tickets, at any fact.
-2. Exactly the seated tickets of a numbered pool occupy its spots, and the ledger agrees.
-3. A ticket's spot changes only as its command asks.
-4. Wishes that are all free are granted. Otherwise a party sits together if it can.
+1. No seat ever has two tickets.
+2. Exactly the held and confirmed tickets of a numbered pool occupy its seats, and the ledger agrees.
+3. A ticket's seat changes only as its command requests.
+4. Requested seats (wishes) are granted if all are free. Otherwise a party sits together if possible.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class ReservedSeatLaws:
         }
 
     def follow(self, fact: Fact, command: Command | None) -> Iterator[str]:
-        """`command` is that of the fact's decision, or None if it was refused."""
+        """Apply a fact and yield its violations. `command` caused the fact, and is None if it was refused."""
         if fact.event_after is not None:
             self._read_plan(fact.event_after.spec)
         elif fact.registration is not None:
@@ -47,8 +47,8 @@ class ReservedSeatLaws:
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
-        if wrong := stored.items() ^ {(seat, ticket.number) for seat, ticket in self._seated.items()}:
-            yield f"the ledger's spots differ from the tickets: {sorted(wrong)[:5]}"
+        if differences := stored.items() ^ {(seat, ticket.number) for seat, ticket in self._seated.items()}:
+            yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
         tickets = order.active_seats() if order and order.status in SEATED else []
@@ -56,7 +56,7 @@ class ReservedSeatLaws:
 
     def _follow_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         before, self._orders[after.id] = self._orders.get(after.id), after
-        had, tickets = (
+        old_seats, tickets = (
             {ticket.number: str(ticket.spot) for ticket in self._tickets(before)},
             self._tickets(after),
         )
@@ -66,15 +66,15 @@ class ReservedSeatLaws:
             yield from self._check_choice(after, list(command.spots or ()))
         elif before is not None and before.status not in SEATED:
             yield from self._check_choice(after, [ticket.spot for ticket in before.seats])
-        self._transferred = [had.get(fact.seat or 0)]
-        asked = (
+        self._transferred = [old_seats.get(fact.seat or 0)]
+        requested = (
             dict(zip(command.seats, command.spots, strict=True)) if isinstance(command, ChangeSeats) else {}
         )
-        for seat in had.values():
+        for seat in old_seats.values():
             self._seated.pop(seat, None)
         for ticket in tickets:
-            old = had.get(ticket.number, "")
-            if self._pools.get(old) == self._needs.get(ticket.category) and ticket.spot != asked.get(
+            old = old_seats.get(ticket.number, "")
+            if self._pools.get(old) == self._needs.get(ticket.category) and ticket.spot != requested.get(
                 ticket.number, old
             ):
                 yield f"ticket {ticket.number} went from {old} to {ticket.spot} unasked"

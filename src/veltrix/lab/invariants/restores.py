@@ -25,7 +25,7 @@ class BankRefund:
 
 
 def reused_invoice_numbers(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """`facts` include those that the restore lost."""
+    """Report invoice numbers used for two documents. `facts` must include those that the restore lost."""
     documents: dict[str, tuple[str, Invoice]] = {}
     for numbered in facts:
         registration = numbered.fact.registration
@@ -37,7 +37,7 @@ def reused_invoice_numbers(facts: Iterable[NumberedFact]) -> Iterator[str]:
 
 
 def doubled_bank_refunds(refunds: Iterable[BankRefund], refundable_minor: int) -> Iterator[str]:
-    """The bank sends nobody more than the refund terms promise."""
+    """Check that the bank refunds nobody more than the refund terms promise."""
     sent = Counter[str]()
     for refund in refunds:
         sent[refund.registration] += refund.amount_minor
@@ -49,7 +49,7 @@ def doubled_bank_refunds(refunds: Iterable[BankRefund], refundable_minor: int) -
 def unaccounted_money(
     payments: Iterable[AtProvider], registrations: Iterable[Registration]
 ) -> dict[str, int]:
-    """By payment, how much more the provider has than the accounts say."""
+    """Return, by payment, how much more money the provider has than the accounts show."""
     differences = Counter[str]()
     for payment in payments:
         differences[payment.payment] += payment.paid_minor - payment.refunded_minor
@@ -59,17 +59,17 @@ def unaccounted_money(
 
 
 def concealed_money(differences: Mapping[str, int], listed: Iterable[Mapping[str, Any]]) -> Iterator[str]:
-    """Each cent by which provider and accounts differ is in the organizer's list of unaccounted payments."""
-    named = Counter[str]()
+    """Check that every difference is in the organizer's list of unaccounted payments."""
+    sums = Counter[str]()
     for item in listed:
-        named[item["payment"]] += _SIGNS.get(item["kind"], 0) * item["amount_minor"]
-    for payment in sorted(differences.keys() | named.keys()):
-        if (minor := differences.get(payment, 0)) != named[payment]:
-            yield f"the provider has {minor:+} of {payment} beyond the journal; {named[payment]:+} is listed"
+        sums[item["payment"]] += _SIGNS.get(item["kind"], 0) * item["amount_minor"]
+    for payment in sorted(differences.keys() | sums.keys()):
+        if (minor := differences.get(payment, 0)) != sums[payment]:
+            yield f"the provider has {minor:+} of {payment} beyond the journal; {sums[payment]:+} is listed"
 
 
 def wrong_verdict(unaccounted: Iterable[str], named: Container[str], *, passed: bool) -> Iterator[str]:
-    """The restore names the payments that it cannot account for, and does not pass then."""
+    """Check that a restore with unaccounted payments fails and names each of them."""
     for payment in unaccounted:
         if passed:
             yield f"the restore passed, and {payment} is unaccounted for"

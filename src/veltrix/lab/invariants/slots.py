@@ -1,4 +1,4 @@
-"""Laws of time slots. `seats.py` checks their capacities and waitlists like those of any pool."""
+"""Invariants of time slots. `capacity.py` checks their capacities and waitlists like those of any pool."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ def slot_capacities(spec: EventSpec) -> dict[str, int]:
 def wrong_slots(
     spec: EventSpec, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
-    """Find new slots that overlap, seats that lack their slot, and swaps that change more than a slot."""
-    had, tickets = (
+    """Report new slots that overlap, tickets without their slot, and swaps that change more than a slot."""
+    old_tickets, tickets = (
         {ticket.number: ticket for ticket in before.active_seats()} if before else {},
         after.active_seats(),
     )
     if fact.kind in (FactKind.ADDON_CHOSEN, FactKind.REGISTRATION_MOVED):
-        expected = len(had) + (fact.kind is FactKind.ADDON_CHOSEN)
+        expected = len(old_tickets) + (fact.kind is FactKind.ADDON_CHOSEN)
         if len(tickets) != expected:
             yield f"has {len(tickets)} seats instead of {expected}: a slot was lost"
     for ticket in tickets if fact.kind is not FactKind.REGISTRATION_RECEIVED else ():
-        old = had.get(ticket.number)
+        old = old_tickets.get(ticket.number)
         if old is not None and old.slot == ticket.slot:
             continue
         if bool(ticket.slot) != (ticket.category in spec.timed_categories):
@@ -54,7 +54,7 @@ def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
 
 
 def check_swaps(decisions: Iterable[Decision], facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """A refused swap leaves every seat where it was."""
+    """Check that a refused slot swap moves no ticket."""
     refused = {(decision.partition, decision.offset) for decision in decisions if decision.refusal}
     for numbered in facts:
         if (

@@ -28,12 +28,10 @@ _SEATS: Final = frozenset(
 def wrong_tickets(
     spec: EventSpec, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
-    """Find add-ons without their ticket or beside another one of their group, seats without the code that
-    they need, and tickets that are confirmed before they are paid.
+    """Report orphaned or conflicting add-ons, missing access codes, and tickets confirmed before payment.
 
-    Organizers may confirm unpaid tickets. Those in a simulation record payments instead. A course that is
-    paid by bank transfer is valid at once, and so are the tickets of guests who pay later. An event without
-    payment terms waits for no payment.
+    Real organizers may confirm unpaid tickets, but simulated ones record payments instead. Exempt from the
+    payment check are courses paid by bank transfer, guests who pay later, and events without payment terms.
     """
     if after.status not in ACTIVE:
         return
@@ -80,7 +78,7 @@ def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
     if not spec.codes_by_category or after.visit:  # a visit's code was needed to buy the pass
         return
     locked = {key for code in spec.access_codes if code.locks for key in code.categories}
-    locked.update(each.key for each in spec.categories if each.needs_code)
+    locked.update(ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code)
     for ticket in after.seats:
         if ticket.active and ticket.category in locked and ticket.code is UNSET:
             yield f"seat {ticket.number} is in category {ticket.category}, without a code for it"
@@ -94,10 +92,10 @@ class CodeUses:
 
     def count(self, spec: EventSpec, before: Registration | None, after: Registration) -> Iterator[str]:
         """Count a registration as it is now, and report codes that were used too often."""
-        had, has = _codes_of(before), _codes_of(after)
-        self.uses.subtract(had)
-        self.uses.update(has)
-        for name in has - had:
+        old_codes, new_codes = _codes_of(before), _codes_of(after)
+        self.uses.subtract(old_codes)
+        self.uses.update(new_codes)
+        for name in new_codes - old_codes:
             code = spec.access_code(name)
             if code is not None and code.uses is not None and self.uses[name] > code.uses:
                 yield f"code {name} was used {self.uses[name]} times, {code.uses} are allowed"

@@ -1,4 +1,7 @@
-"""The law that only usable seats gain a place. It reads facts, so that no new rule escapes it."""
+"""Checks that no ticket is given a seat for a time slot or day that is cancelled or over.
+
+The check reads the facts, so it also covers rules that are added later.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +15,18 @@ from veltrix.domain.slots.timetable import find_slot
 def unusable_seats(
     spec: EventSpec, before: Registration | None, after: Registration, now_ms: int
 ) -> Iterator[str]:
-    """No seat gains a place in a cancelled period, and no stored seat in a past one. A new seat may, because
-    organizers record past visits."""
-    stored = {(ticket.number, ticket.kind) for ticket in before.active_seats()} if before else set()
-    placed = {(ticket.number, ticket.kind) for ticket in _placed_seats(before)}
+    """Report tickets that gain a seat in a cancelled period, and existing tickets that do in a past one.
+
+    New tickets are allowed in past periods, because organizers record past visits.
+    """
+    existing = {(ticket.number, ticket.kind) for ticket in before.active_seats()} if before else set()
+    already_seated = {(ticket.number, ticket.kind) for ticket in _placed_seats(before)}
     for ticket in _placed_seats(after):
-        if (ticket.number, ticket.kind) in placed or (ends_ms := _ends_ms(spec, ticket)) is None:
+        if (ticket.number, ticket.kind) in already_seated or (ends_ms := _ends_ms(spec, ticket)) is None:
             continue
         if not ends_ms:
             yield f"seat {ticket.number} gains a place although its time is cancelled"
-        elif max(ends_ms) <= now_ms and (ticket.number, ticket.kind) in stored:
+        elif max(ends_ms) <= now_ms and (ticket.number, ticket.kind) in existing:
             yield f"seat {ticket.number} gains a place although its time is over"
 
 
@@ -30,7 +35,7 @@ def _placed_seats(order: Registration | None) -> list[Ticket]:
 
 
 def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[int] | None:
-    """The ends of the seat's periods that take place; None if the seat is for the whole event."""
+    """Return the end times of the ticket's uncancelled periods, or None if it is for the whole event."""
     if slot := find_slot(spec, ticket.slot):
         return [] if slot.is_closed else [slot.ends_ms]
     ticket_type = spec.category(ticket.category)

@@ -14,9 +14,9 @@ from veltrix.jobs.runner import Job, JobStatus
 from veltrix.web.problems import Problem
 
 RETRIES_PER_MINUTE_MAX: Final = 6.0
-"""For one command or one payment, once an outage has lasted for minutes."""
+"""The retry limit for one command or payment, once an outage has lasted for minutes."""
 CALLS_PER_SECOND_MAX: Final = 30.0
-"""From one process to one server. Processing tries each partition a few times a second."""
+"""The call limit from one process to one server. Processing tries each partition a few times a second."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class BankTransfer:
 
 
 def unfinished_jobs(jobs: Mapping[str, Job]) -> Iterator[str]:
-    """Every job is done with all its items, unless a business rule refused it."""
+    """Check that every job has completed all its items, unless a business rule refused it."""
     for job_id, job in jobs.items():
         is_refused = job.status is JobStatus.FAILED and Problem(job.problem).status < 429
         if job.status is not JobStatus.DONE and not is_refused:
@@ -39,7 +39,7 @@ def unfinished_jobs(jobs: Mapping[str, Job]) -> Iterator[str]:
 
 
 def half_bookings(registrations: Iterable[Registration]) -> Iterator[str]:
-    """Where nobody cancels single occurrences, a booking has all of them or none."""
+    """Report bookings with only some occurrences active. Assumes that nobody cancels single occurrences."""
     bookings = defaultdict[str, list[bool]](list)
     for registration in registrations:
         if registration.booking is not UNSET:
@@ -52,7 +52,7 @@ def half_bookings(registrations: Iterable[Registration]) -> Iterator[str]:
 def misrecorded_transfers(
     transfers: Iterable[BankTransfer], registrations: Iterable[Registration]
 ) -> Iterator[str]:
-    """A bank transfer is recorded whole and once if it was accepted, and not at all if it was refused."""
+    """Check that an accepted bank transfer is recorded once and in full, and a refused one not at all."""
     recorded = Counter[str]()
     for registration in registrations:
         for payment in registration.account.payments if registration.account else ():
@@ -67,12 +67,14 @@ def misrecorded_transfers(
 
 
 def missing_backoff(retries: Mapping[str, int], calls: Mapping[str, int], seconds: float) -> Iterator[str]:
-    """Check a time late in an outage in which no client asked for anything. `retries` counts the attempts by
-    command and by payment, `calls` the requests by process and server."""
-    for counts, most in (
+    """Report excessive retry rates over a period late in an outage, without client requests.
+
+    `retries` counts the attempts by command and by payment, `calls` the requests by process and server.
+    """
+    for counts, limit in (
         (retries, RETRIES_PER_MINUTE_MAX * seconds / 60),
         (calls, CALLS_PER_SECOND_MAX * seconds),
     ):
         for subject, count in Counter(counts).most_common(1):
-            if count > most:
+            if count > limit:
                 yield f"no backoff: {subject} {count} times in {seconds:.0f} s of an outage"

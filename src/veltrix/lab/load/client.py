@@ -83,20 +83,20 @@ class Connection(asyncio.Protocol):
         self.alive = False
         self.busy = False
         self.peer: Target | None = None
-        self.call: Any = None  # what the owner is about; the client does not look at it
+        self.call: Any = None  # opaque context for the connection's owner
         self._parts: list[bytes] = []
         self._chunks: list[bytes] = []
         self._parser = httptools.HttpResponseParser(self)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Called by the loop when the connection is open."""
-        self.transport = cast(asyncio.Transport, transport)  # uvloop's is none by inheritance
+        self.transport = cast(asyncio.Transport, transport)  # uvloop's transport is not a subclass
         self.alive = True
 
     def send(self, payload: bytes) -> None:
         """Write a whole request. No other may be pending."""
-        assert self.alive, "asked on a connection that has ended"
-        assert not self.busy, "asked while an answer is outstanding"
+        assert self.alive, "the connection is closed"
+        assert not self.busy, "another request is pending"
         assert self.transport is not None
         self.busy = True
         self._chunks.clear()
@@ -198,10 +198,10 @@ class Response:
 
 
 class HttpClient:
-    """Sends single requests for everything but the load itself: setup, export, waiting.
+    """A sequential client for setup, export and polling, as opposed to the load itself.
 
-    With `also`, further URLs of the same platform, it tries the next one if there is no answer, for
-    `patience_s`. Its requests must be repeatable: GET, or with an Idempotency-Key.
+    After a 503 or no response, it retries for up to `patience_s`, rotating through `target` and `also`.
+    Requests must therefore be idempotent: GET, or with an Idempotency-Key.
     """
 
     def __init__(
@@ -223,13 +223,13 @@ class HttpClient:
     async def ask(
         self, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
     ) -> Response:
-        """Send a request and return the response. Raises `ClientError` without one."""
+        """Send a request and return the response. Raises `ClientError` if none arrives."""
         deadline_s = time.monotonic() + self._patience_s
         while True:
             try:
-                answer = await self._ask_once(method, path, body, headers)
-                if answer.status != 503 or time.monotonic() > deadline_s:
-                    return answer
+                response = await self._ask_once(method, path, body, headers)
+                if response.status != 503 or time.monotonic() > deadline_s:
+                    return response
             except ClientError:
                 if time.monotonic() > deadline_s:
                     raise
@@ -270,7 +270,7 @@ class HttpClient:
             try:
                 async with asyncio.timeout(self.timeout_s):
                     self._connection = await open_connection(self.target, Connection(self._done))
-            except OSError as error:  # a time-out is one, too
+            except OSError as error:  # includes TimeoutError
                 raise ClientError(f"no server at {self.target.base}: {error}") from None
         return self._connection
 
@@ -286,8 +286,8 @@ class HttpClient:
             self._answer.set_result(Response(status, connection.headers(), body))
 
 
-FILES_SPARE: Final = 100  # standard streams, libraries, the loop's own, the connection that exports
-CONNECTING_AT_ONCE: Final = 128  # below every backlog, also where the system cuts it to 128
+FILES_SPARE: Final = 100  # for standard streams, libraries, the event loop and the export connection
+CONNECTING_AT_ONCE: Final = 128  # fits the listen backlog, even where the system caps it at 128
 _TRANSIENT: Final = frozenset({errno.ECONNREFUSED, errno.ECONNRESET, errno.ETIMEDOUT, errno.EAGAIN})
 _NO_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE})
 _TRIES: Final = 6
@@ -314,7 +314,7 @@ class OpenConnections:
 async def open_connections(
     targets: list[Target],
     count: int,
-    make: Callable[[], Connection],
+    connection_factory: Callable[[], Connection],
     progress: Callable[[int], None] = lambda opened: None,
 ) -> OpenConnections:
     """Open `count` connections spread over the targets, a limited number at a time.
@@ -324,15 +324,15 @@ async def open_connections(
     resolved = [await resolve(target) for target in targets]
     opened = OpenConnections([], resolved)
     failures: list[ClientError] = []
-    left = iter(range(count))
+    remaining = iter(range(count))
 
     async def open_some() -> None:
-        for number in left:
+        for number in remaining:
             if opened.stopped_by or failures:
                 return
             target = resolved[number % len(resolved)]
             try:
-                opened.connections.append(await _open_patiently(target, make))
+                opened.connections.append(await _open_patiently(target, connection_factory))
             except OSError as error:
                 opened.stopped_by = _limit_behind(error)
                 if not opened.stopped_by:
@@ -350,26 +350,28 @@ async def open_connections(
 
 
 def close_connections(opened: OpenConnections) -> None:
-    """Close all of them."""
     for connection in opened.connections:
         connection.lost = None
         connection.abort()
 
 
 async def resolve(target: Target) -> Target:
-    """Look a name up once instead of ten thousand times. TLS needs the name itself."""
+    """Resolve the target to a reachable IP address, to save a DNS lookup per connection.
+
+    HTTPS targets are returned unchanged, because TLS needs the host name.
+    """
     if target.scheme == "https":
         return target
     try:
-        found = await asyncio.get_running_loop().getaddrinfo(
+        addresses = await asyncio.get_running_loop().getaddrinfo(
             target.host, target.port, type=socket.SOCK_STREAM
         )
     except OSError as error:
         raise ClientError(f"no server at {target.base}: {error}") from None
-    for *_, address in found:
+    for *_, address in addresses:
         candidate = Target(target.scheme, str(address[0]), target.port, target.path)
         try:
-            probe = await open_connection(candidate, Connection(lambda *answer: None))
+            probe = await open_connection(candidate, Connection(lambda *response: None))
         except OSError:
             continue
         probe.abort()
@@ -377,11 +379,11 @@ async def resolve(target: Target) -> Target:
     raise ClientError(f"no server at {target.base}: it accepts no connections")
 
 
-async def _open_patiently(target: Target, make: Callable[[], Connection]) -> Connection:
+async def _open_patiently(target: Target, connection_factory: Callable[[], Connection]) -> Connection:
     """Connect; retry after a pause while the server's backlog is full."""
     for attempt in range(_TRIES):
         try:
-            return await open_connection(target, make())
+            return await open_connection(target, connection_factory())
         except OSError as error:
             if error.errno not in _TRANSIENT or attempt == _TRIES - 1:
                 raise

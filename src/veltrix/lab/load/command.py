@@ -1,4 +1,4 @@
-"""`veltrix load`: prepare, connect, run, read the ledger, check, report."""
+"""`veltrix load`: prepares and sends the requests, checks the responses against the ledger, and reports."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _WAIT_S: Final = 20
 
 
 def run_load(options: LoadOptions, console: Console) -> int:
-    """Run it, print the report, and return the exit code: 0 PASS, 1 FAIL or INVALID, 3 could not run."""
+    """Run the load test and print its report. Return 0 for PASS, 1 for FAIL or INVALID, 3 for an error."""
     try:
         with nullcontext(NoProgress()) if options.json else ProgressBars(console) as progress:
             report = run_on_fast_loop(execute(options, progress))
@@ -61,7 +61,7 @@ def run_load(options: LoadOptions, console: Console) -> int:
 
 
 def print_unusable(error: Exception, options: LoadOptions, console: Console) -> int:
-    """Say why the load could not be run, and return the exit code."""
+    """Print why the load test could not run, and return the exit code."""
     if options.json:
         console.print_json(json.dumps({"error": str(error), "exit_code": EXIT_UNUSABLE}))
     else:
@@ -72,9 +72,9 @@ def print_unusable(error: Exception, options: LoadOptions, console: Console) -> 
 async def execute(
     options: LoadOptions, progress: ProgressListener | None = None, together: asyncio.Barrier | None = None
 ) -> LoadReport:
-    """Run it on the current loop. Raises `ClientError` if it cannot run at all.
+    """Run the load test on the current event loop. Raises `ClientError` if it cannot start.
 
-    Runs that share the barrier `together` neither prepare nor check while one of them is measured.
+    Runs that share the barrier `together` neither prepare nor check while one of them is being measured.
     """
     progress = progress or NoProgress()
     target = Target.of(options.url)
@@ -87,7 +87,7 @@ async def execute(
         ledger, pools, unread = None, None, list[str]()
         try:
             ledger, pools = await _read_back(options, http, load_event, run.scripts, progress)
-        except ClientError as error:  # what was measured and answered until then is worth telling
+        except ClientError as error:  # still report the measurements so far
             unread.append(f"the ledger could not be compared: {error}")
     finally:
         await http.close()
@@ -99,8 +99,8 @@ async def execute(
         findings = (*findings, Finding.of("unread", unread))
     progress.reached(3)
     if options.spools:
-        untold = await wait_for_mails(history, options.spools, progress, options.telling_s)
-        findings = (*findings, Finding.of("untold", untold))
+        mail_problems = await wait_for_mails(history, options.spools, progress, options.telling_s)
+        findings = (*findings, Finding.of("untold", mail_problems))
     return LoadReport(
         options=options,
         base_url=target.base,
@@ -157,7 +157,7 @@ async def _run(
     progress: ProgressListener,
     together: asyncio.Barrier,
 ) -> _Run:
-    """Prepare requests and open connections before the clock starts."""
+    """Prepare the requests and open the connections, then run the timed phase."""
     people, schedule = options.registrants, None
     if options.rate_per_s is not None:
         schedule = draw_schedule(options.rate_per_s, options.duration_s, options.gaps, options.seed)
@@ -169,7 +169,7 @@ async def _run(
     progress.phase("connecting", allowed)
     started_s = time.monotonic()
     opened = await open_connections(
-        targets, allowed, lambda: Connection(lambda *answer: None), progress.reached
+        targets, allowed, lambda: Connection(lambda *response: None), progress.reached
     )
     run.connecting_s = time.monotonic() - started_s
     if len(opened.connections) < wanted + spares:
@@ -189,10 +189,9 @@ async def _run(
 
 
 def _spares(scripts: list[Script], connections: int, options: LoadOptions) -> int:
-    """Return how many connections are second devices: one for each duplicate, or as many as are used at a
-    time when connections are shared."""
-    twins = sum(1 for script in scripts if script.twin is not None)
-    return min(twins, 1 + round(2 * options.mix.duplicates * connections)) if twins else 0
+    """Return how many extra connections are needed to send duplicate requests in parallel."""
+    duplicates = sum(1 for script in scripts if script.twin is not None)
+    return min(duplicates, 1 + round(2 * options.mix.duplicates * connections)) if duplicates else 0
 
 
 async def _clocked(
@@ -207,7 +206,7 @@ async def _clocked(
     retry_policy = RetryPolicy(opened.targets[0], options.patience_s, wait_s)
     runner = Runner(opened.targets, run.scripts, opened.connections, spares, options.timeout_s, retry_policy)
     progress.phase("registering", len(run.scripts))
-    watching = asyncio.create_task(_watch(runner, progress))
+    progress_task = asyncio.create_task(_watch(runner, progress))
     try:
         with quiet_collector():
             cpu_s = time.process_time()
@@ -217,7 +216,7 @@ async def _clocked(
                 await runner.scheduled(schedule)
             run.cpu_s = time.process_time() - cpu_s
     finally:
-        watching.cancel()
+        progress_task.cancel()
         for connection in runner.connections():
             connection.lost = None
             connection.abort()
@@ -251,20 +250,22 @@ async def _read_back(
 
 async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]) -> None:
     """Fetch the decisions of requests that got a 202, a limited number at a time."""
-    requests = [each for script in scripts for each in script.requests()]
-    undecided = iter([each for each in requests if each.status == 202 and not each.decided_status])
+    requests = [request for script in scripts for request in script.requests()]
+    undecided = iter(
+        [request for request in requests if request.status == 202 and not request.decided_status]
+    )
     deadline_s = time.monotonic() + options.timeout_s
 
-    async def ask_some() -> None:
+    async def poll() -> None:
         http = HttpClient(target, timeout_s=options.timeout_s)
         try:
             for request in undecided:
                 path = location_in(request)
                 path = path.removeprefix(target.base)
                 while path.startswith("/") and time.monotonic() < deadline_s:
-                    answer = await http.ask("GET", path, headers={"Prefer": "wait=5"})
-                    if answer.status not in (202, 429, 503):
-                        request.decided_status, request.decided_body = answer.status, answer.body
+                    response = await http.ask("GET", path, headers={"Prefer": "wait=5"})
+                    if response.status not in (202, 429, 503):
+                        request.decided_status, request.decided_body = response.status, response.body
                         break
                     await asyncio.sleep(_SETTLE_PAUSE_S)
         except ClientError:
@@ -272,4 +273,4 @@ async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]
         finally:
             await http.close()
 
-    await asyncio.gather(*(ask_some() for _ in range(_ASKING_AGAIN)))
+    await asyncio.gather(*(poll() for _ in range(_ASKING_AGAIN)))

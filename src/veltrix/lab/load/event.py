@@ -1,4 +1,4 @@
-"""The event under load: published for the run or found by its URL, and read back afterwards."""
+"""Publishes or looks up the event of a load test, and reads its ledger and pools afterwards."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _PAYMENTS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class LoadEvent:
-    """The event's rules, and what its form requires besides name and address. `url` is its page's."""
+    """The event under test: its rules, valid answers to its required questions, and its page's `url`."""
 
     rules: EventRules
     title: str
@@ -42,18 +42,17 @@ class LoadEvent:
 
     @property
     def path(self) -> str:
-        """Return the path of its page."""
         return urlsplit(self.url).path
 
 
 def event_in(path: str) -> str | None:
     """Return the event in a URL's path, if there is one."""
-    found = _EVENT_PATH.fullmatch(path)
-    return found[1] if found else None
+    match = _EVENT_PATH.fullmatch(path)
+    return match[1] if match else None
 
 
 async def start_test_mode(http: HttpClient) -> None:
-    """Let an organizer take online payments without money, and close the client. Needs the scope "admin"."""
+    """Enable test mode payments for the organizer, and close the client. Needs the scope "admin"."""
     try:
         _decoded(await http.ask("PUT", "/v1/payment-account", b'{"provider": "practice"}'))
     finally:
@@ -72,10 +71,10 @@ async def publish_event(
         if account.status != 200 or _decoded(account).get("provider") != "practice":
             raise ClientError("online payments need an organizer in test mode (Organization → Payment)")
     body = json.dumps(_event_body(options, tag, payment)).encode()
-    made = _decoded(
+    created = _decoded(
         await http.ask("POST", "/v1/events", body, {"Idempotency-Key": f"load-event-{tag}-create"})
     )
-    event = _event_of(made)["id"]
+    event = _event_of(created)["id"]
     await _unlist(http, event)
     opened = await http.ask(
         "POST", f"/v1/events/{event}/open", b"{}", {"Idempotency-Key": f"load-event-{tag}-open"}
@@ -99,16 +98,16 @@ async def find_event(http: HttpClient, event: str) -> LoadEvent:
 
 async def read_ledger(http: HttpClient, event: str) -> tuple[Row, ...]:
     """Return every registration of the event. Needs a key with the scope "read"."""
-    answer = await http.ask("GET", f"/v1/events/{event}/export?by=registration&format=ndjson")
-    if answer.status != 200:
-        raise ClientError(f"the export was refused: {_why(answer)}")
-    return tuple(_row(msgspec.json.decode(line)) for line in answer.body.splitlines() if line.strip())
+    response = await http.ask("GET", f"/v1/events/{event}/export?by=registration&format=ndjson")
+    if response.status != 200:
+        raise ClientError(f"the export was refused: {_why(response)}")
+    return tuple(_row(msgspec.json.decode(line)) for line in response.body.splitlines() if line.strip())
 
 
 async def read_settled_pools(
     http: HttpClient, event: str, attempts: Iterable[Attempt]
 ) -> tuple[PoolRow, ...] | None:
-    """Return the pools' numbers once they count all these attempts; None if that takes too long."""
+    """Return the pools' counters once they include all these attempts, or None on timeout."""
     last = max((attempt.answer.offset for attempt in attempts if attempt.answer), default=-1)
     for _ in range(_SETTLE_TRIES):
         pools, as_of = await read_pools(http, event)
@@ -119,25 +118,25 @@ async def read_settled_pools(
 
 
 async def read_pools(http: HttpClient, event: str) -> tuple[tuple[PoolRow, ...], int]:
-    """Return the pools' numbers, and the log offset up to which they count."""
+    """Return the pools' counters, and the log offset that they reflect."""
     seats = _decoded(await http.ask("GET", f"/v1/events/{event}/seats"))
     pools = tuple(
-        PoolRow(each["key"], each["capacity"], each["taken"], each["free"]) for each in seats["pools"]
+        PoolRow(pool["key"], pool["capacity"], pool["taken"], pool["free"]) for pool in seats["pools"]
     )
     return pools, int((seats.get("as_of") or {}).get("offset", -1))
 
 
 def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict[str, Any]:
-    """Return the body for a typical event. With two pools, students use the total and a part of it."""
+    """Return the request body of a typical event. With two pools, student tickets count against both."""
     start = (datetime.now(UTC) + timedelta(days=_DAYS_AHEAD)).replace(hour=9, minute=0)
     pools = [{"key": "house", "capacity": options.capacity}]
-    categories: list[dict[str, Any]] = [_category("standard", "Standard", ["house"], 4_900)]
+    ticket_types: list[dict[str, Any]] = [_category("standard", "Standard", ["house"], 4_900)]
     if options.pools == 2:
         pools.append({"key": "students", "capacity": max(1, options.capacity // 5)})
-        categories.append(_category("student", "Student", ["house", "students"], 1_900))
+        ticket_types.append(_category("student", "Student", ["house", "students"], 1_900))
     if payment is Payment.FREE:
-        for category in categories:
-            del category["price"]
+        for ticket_type in ticket_types:
+            del ticket_type["price"]
     waitlist = None if options.waitlist is None else {"size": options.waitlist, "mode": "strict"}
     questions = [
         {"key": f"q{number}", "label": f"Question {number}", "required": True}
@@ -151,7 +150,7 @@ def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict
         "starts_at": start.strftime("%Y-%m-%dT%H:%M"),
         "ends_at": (start + timedelta(hours=8)).strftime("%Y-%m-%dT%H:%M"),
         "pools": pools,
-        "categories": categories,
+        "categories": ticket_types,
         "seats_per_registration": len(options.mix.party_weights),
         "one_per_email": options.one_per_email,
         "waitlist": waitlist,
@@ -172,12 +171,12 @@ def _category(key: str, title: str, pools: list[str], price_minor: int) -> dict[
 def _load_event(event: dict[str, Any]) -> LoadEvent:
     waitlist = event.get("waitlist")
     form = event.get("form") or {}
-    questions = [each for each in form.get("questions") or () if each.get("required")]
-    of_seats = [each for each in questions if each.get("scope") == "seat"]
+    questions = [question for question in form.get("questions") or () if question.get("required")]
+    ticket_questions = [question for question in questions if question.get("scope") == "seat"]
     rules = EventRules(
         event=event["id"],
         capacities={pool["key"]: pool["capacity"] for pool in event["pools"]},
-        categories={each["key"]: tuple(each["pools"]) for each in event["categories"]},
+        categories={ticket_type["key"]: tuple(ticket_type["pools"]) for ticket_type in event["categories"]},
         one_per_email=bool(event.get("one_per_email")),
         waitlist=waitlist["size"] if waitlist else None,
         strict=not waitlist or waitlist.get("mode", "strict") == "strict",
@@ -188,8 +187,12 @@ def _load_event(event: dict[str, Any]) -> LoadEvent:
         title=_text(event.get("title")),
         seats_per_registration=int(event.get("seats_per_registration") or 1),
         form_version=int(form.get("version") or 1),
-        answers=tuple((each["key"], _an_answer(each)) for each in questions if each not in of_seats),
-        seat_answers=tuple((each["key"], _an_answer(each)) for each in of_seats),
+        answers=tuple(
+            (question["key"], _an_answer(question))
+            for question in questions
+            if question not in ticket_questions
+        ),
+        seat_answers=tuple((question["key"], _an_answer(question)) for question in ticket_questions),
         url=str(event.get("url") or f"/e/{event['id']}"),
     )
 
@@ -214,8 +217,8 @@ def _row(row: dict[str, Any]) -> Row:
         arrival=str(row.get("arrival", "")),
         status=row["status"],
         seats=tuple(
-            ObservedTicket(each["number"], each["category"], each.get("status", "active") == "active")
-            for each in row.get("seats") or ()
+            ObservedTicket(ticket["number"], ticket["category"], ticket.get("status", "active") == "active")
+            for ticket in row.get("seats") or ()
         ),
         email=str(contact.get("email") or ""),
         name=str(contact.get("name") or ""),
@@ -223,25 +226,25 @@ def _row(row: dict[str, Any]) -> Row:
 
 
 def _event_of(value: dict[str, Any]) -> dict[str, Any]:
-    """Return an event that stands alone or in the member `event` of a response."""
+    """Return the event from a response body, unwrapping the key `event` if present."""
     inner = value.get("event")
     return inner if isinstance(inner, dict) else value
 
 
-def _decoded(answer: Response) -> dict[str, Any]:
-    if answer.status not in (200, 201):
-        raise ClientError(_why(answer))
-    value = msgspec.json.decode(answer.body)
+def _decoded(response: Response) -> dict[str, Any]:
+    if response.status not in (200, 201):
+        raise ClientError(_why(response))
+    value = msgspec.json.decode(response.body)
     if not isinstance(value, dict):
-        raise ClientError(f"expected a JSON object, got {answer.body[:200]!r}")
+        raise ClientError(f"expected a JSON object, got {response.body[:200]!r}")
     return value
 
 
-def _why(answer: Response) -> str:
+def _why(response: Response) -> str:
     """Return the problem's title and detail."""
     try:
-        problem = msgspec.json.decode(answer.body)
-        words = " ".join(str(problem[key]) for key in ("title", "detail") if problem.get(key))
+        problem = msgspec.json.decode(response.body)
+        message = " ".join(str(problem[key]) for key in ("title", "detail") if problem.get(key))
     except (msgspec.DecodeError, TypeError, AttributeError):
-        words = answer.body[:200].decode(errors="replace")
-    return f"{answer.status} {words}".strip()
+        message = response.body[:200].decode(errors="replace")
+    return f"{response.status} {message}".strip()

@@ -1,4 +1,4 @@
-"""Checks that everybody was notified, by the platform's count of notices and the mail in its spool."""
+"""Checks that everybody in a load test was notified, using the notice metrics and the mail spool."""
 
 from __future__ import annotations
 
@@ -40,22 +40,22 @@ class ExpectedMails:
 def expected_mails(history: History) -> dict[str, ExpectedMails]:
     """Return the expected mails by canonical address: one each for decision, promotion and cancellation."""
     status = {row.id: row.status for row in history.ledger or ()}
-    known: dict[str, ExpectedMails] = {}
-    for asked in history.commands.values():
-        answer = asked.decided.answer if asked.decided is not None else None
-        before = known.get(person_of(asked.first.email), ExpectedMails(0, 0))
-        if answer is None:  # nobody knows whether it happened: a seat, or a wait and then a seat
-            known[person_of(asked.first.email)] = ExpectedMails(before.least, before.most + 2)
+    expected: dict[str, ExpectedMails] = {}
+    for command in history.commands.values():
+        answer = command.decided.answer if command.decided is not None else None
+        before = expected.get(person_of(command.first.email), ExpectedMails(0, 0))
+        if answer is None:  # unknown outcome: at most a waitlist mail and a promotion mail
+            expected[person_of(command.first.email)] = ExpectedMails(before.least, before.most + 2)
             continue
         if answer.refusal:
             continue
         least = most = 1
-        if asked.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
-            now = status.get(answer.registration)
-            least += now in ("confirmed", "held")
-            most += now != "waitlisted"
-        known[person_of(asked.first.email)] = ExpectedMails(before.least + least, before.most + most)
-    return known
+        if command.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
+            final_status = status.get(answer.registration)
+            least += final_status in ("confirmed", "held")
+            most += final_status != "waitlisted"
+        expected[person_of(command.first.email)] = ExpectedMails(before.least + least, before.most + most)
+    return expected
 
 
 async def wait_for_notices(
@@ -79,10 +79,10 @@ async def wait_for_notices(
 
 async def notice_counts(http: HttpClient) -> dict[str, int]:
     """Return the number of notices in each status, from the platform's metrics."""
-    answer = await http.ask("GET", "/metrics")
-    if answer.status != 200:
-        raise ClientError(f"/metrics answered {answer.status}")
-    return {status.decode(): round(float(value)) for status, value in _SAMPLE.findall(answer.body)}
+    response = await http.ask("GET", "/metrics")
+    if response.status != 200:
+        raise ClientError(f"/metrics answered {response.status}")
+    return {status.decode(): round(float(value)) for status, value in _SAMPLE.findall(response.body)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,8 +108,8 @@ class Spooled:
 
     def of(self, people: Container[str]) -> Spooled:
         """Return only the mail to these people."""
-        mine = {address: count for address, count in self.by_address.items() if address in people}
-        return Spooled(Counter(mine), self.last_unix_s)
+        counts = {address: count for address, count in self.by_address.items() if address in people}
+        return Spooled(Counter(counts), self.last_unix_s)
 
 
 async def wait_for_mails(
@@ -117,16 +117,18 @@ async def wait_for_mails(
 ) -> list[str]:
     """Wait until everybody in this run has the expected mails. Return what is wrong at the end."""
     people = {person_of(attempt.email) for attempt in history.attempts}
-    owing = expected_mails(history)
-    progress.phase("telling", len(owing))
+    expected_by_address = expected_mails(history)
+    progress.phase("telling", len(expected_by_address))
     known: dict[str, str] = {}
     deadline_s = time.monotonic() + timeout_s
     while True:
         spooled = Spooled.read(*spools, known=known).of(people)
-        told = sum(spooled.by_address[email] >= debt.least for email, debt in owing.items())
-        progress.reached(told)
-        if told == len(owing) or time.monotonic() > deadline_s:
-            await asyncio.sleep(_POLL_S)  # for one too many
+        notified = sum(
+            spooled.by_address[email] >= expected.least for email, expected in expected_by_address.items()
+        )
+        progress.reached(notified)
+        if notified == len(expected_by_address) or time.monotonic() > deadline_s:
+            await asyncio.sleep(_POLL_S)  # give surplus mails time to arrive
             return list(wrong_mail_counts(history, Spooled.read(*spools, known=known).of(people)))
         await asyncio.sleep(_POLL_S)
 
@@ -141,24 +143,24 @@ def address_of(path: Path) -> str:
     with path.open("rb") as file:
         head = file.read(_HEAD_BYTES)
     to = _TO.search(head)
-    found = _ADDRESS.search(to[1].rstrip()) if to else None
-    return person_of(found[1].decode(errors="replace")) if found else ""
+    match = _ADDRESS.search(to[1].rstrip()) if to else None
+    return person_of(match[1].decode(errors="replace")) if match else ""
 
 
 def mails_of(spool: Path, email: str) -> list[Path]:
     """Return the mails to an address, oldest first."""
     wanted = person_of(email)
-    found = [path for path in spool.glob("*.eml") if address_of(path) == wanted]
-    return sorted(found, key=lambda path: path.stat().st_mtime_ns)
+    paths = [path for path in spool.glob("*.eml") if address_of(path) == wanted]
+    return sorted(paths, key=lambda path: path.stat().st_mtime_ns)
 
 
 def wrong_mail_counts(history: History, spooled: Spooled) -> Iterator[str]:
     """Find people with too few or too many mails, and mail to people who should get none."""
-    debts = expected_mails(history)
-    for email, debt in sorted(debts.items()):
-        got = spooled.by_address[email]
-        if not debt.least <= got <= debt.most:
-            yield f"{email} was sent {got} mails instead of {debt.least}"
+    expected_by_address = expected_mails(history)
+    for email, expected in sorted(expected_by_address.items()):
+        received = spooled.by_address[email]
+        if not expected.least <= received <= expected.most:
+            yield f"{email} was sent {received} mails instead of {expected.least}"
     if history.rules.exclusive:
-        for email in sorted(spooled.by_address.keys() - debts.keys()):
+        for email in sorted(spooled.by_address.keys() - expected_by_address.keys()):
             yield f"{email} was sent mail without a reason"

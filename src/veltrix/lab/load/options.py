@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 class Gaps(StrEnum):
-    """How the gaps between people are distributed in an open loop."""
+    """The distribution of the time between arrivals in an open loop."""
 
     EXPONENTIAL = "exponential"
     UNIFORM = "uniform"
@@ -25,11 +25,11 @@ class Payment(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:
-    """What people do besides registering. Each value but `party_weights` is a share of all people.
+    """The mix of client behaviours. Each value except `party_weights` is a share of all people.
 
-    `party_weights` are the odds of 1, 2, 3 … seats. `again` people register a second time, only for events
-    that allow one registration for each address, so they must be refused. `impatient` people send `Prefer:
-    wait=0`, and their 202 responses show whether requests are still accepted.
+    `party_weights` are the odds of ordering 1, 2, 3 … tickets. `again` is the share who register a second
+    time, at events that allow only one registration per address. `impatient` is the share who send `Prefer:
+    wait=0`; their 202 responses show whether requests are still being accepted.
     """
 
     party_weights: tuple[float, ...] = (0.60, 0.25, 0.10, 0.05)
@@ -52,7 +52,7 @@ class Mix:
 SINGLES_ONLY = Mix(
     party_weights=(1.0,), cancels=0.0, duplicates=0.0, retries=0.0, other_bodies=0.0, again=0.0
 )
-"""One request for one seat by each person, for measurements."""
+"""A mix for measurements, in which each person sends one request for one ticket."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +69,7 @@ class LoadOptions:
     than `late_ms` after its scheduled time is late; above `late_share_max` the run is invalid.
 
     `wait_s` is sent as `Prefer: wait`; None leaves it to the server. With two `pools` the published event has
-    a second category with its own pool inside the total. Its form has so many required `questions`.
+    a second ticket type with its own pool inside the total. `questions` is the number of required questions.
 
     Against a cluster: `also` are further URLs of the same platform, over which connections are spread. With
     `patience_s`, people follow a 202 to its decision, and repeat unanswered requests (connection lost, 503,
@@ -107,7 +107,7 @@ class LoadOptions:
     json: bool = False
 
     def __post_init__(self) -> None:
-        """Reject impossible numbers by name."""
+        """Raise `ValueError` for an invalid option."""
         for name in ("registrants", "concurrency", "connections", "rate_per_s", "duration_s", "timeout_s"):
             value = getattr(self, name)
             if value is not None and value <= 0:

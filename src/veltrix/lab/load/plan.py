@@ -1,4 +1,4 @@
-"""Prepares every request from a seed before the clock starts, down to the bytes, with made-up people."""
+"""Generates all requests of a load test from a seed, already encoded, so that sending them is cheap."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from veltrix.lab.load.client import Target, request_bytes
 from veltrix.lab.load.event import LoadEvent
 from veltrix.lab.load.options import Gaps, LoadOptions
 
-DOMAINS: Final = ("example.com", "example.org", "example.net")  # RFC 2606: nobody lives there
+DOMAINS: Final = ("example.com", "example.org", "example.net")  # reserved by RFC 2606
 
 # locale: given names, family names; a name that is not ASCII has its ASCII spelling behind a slash.
 _NAMES: Final[dict[str, tuple[str, str]]] = {
@@ -100,9 +100,9 @@ def draw_person(random: Random, number: int, tag: str, seats: int) -> Person:
     locale, given_names, family_names = random.choice(_PARSED)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)
-    company = tuple(_full(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
+    companions = tuple(_full(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
     email = f"{given_latin}.{family_latin}.{tag}{number}@{random.choice(DOMAINS)}"
-    return Person(_full(locale, given, family), email, locale, company)
+    return Person(_full(locale, given, family), email, locale, companions)
 
 
 def _full(locale: str, given: str, family: str) -> str:
@@ -115,10 +115,11 @@ _STUDENTS = 0.25
 
 @dataclass(slots=True)
 class Request:
-    """A request and, after the run, its result. The bytes of a cancellation need the link from the answer.
+    """A request and, after the run, its result. A cancellation's `payload` is built during the run.
 
-    `retry` is the same request sent again. `follows` is the request whose 202 this one follows; the result is
-    stored there as `decided_…`. `first_ns` is when the first sending happened, 0 in the first itself.
+    `retry` is the next attempt of the same request. In a request that polls after a 202, `follows` is the
+    original request, whose `decided_…` fields receive the result. `first_ns` is when the first attempt was
+    sent, and 0 in the first attempt itself.
     """
 
     person: int
@@ -147,7 +148,7 @@ class Request:
 
     @property
     def last(self) -> Request:
-        """Return the last sending of this request."""
+        """The last attempt of this request."""
         request = self
         while request.retry is not None:
             request = request.retry
@@ -162,8 +163,7 @@ class Request:
 
 @dataclass(slots=True)
 class Script:
-    """What one person does, step by step. `twin` is sent together with the first step from a second
-    device."""
+    """One person's requests. `twin` duplicates the first step concurrently on a second connection."""
 
     steps: list[Request]
     twin: Request | None = None
@@ -187,7 +187,7 @@ class Planner:
         self._load_event = load_event
         self._target = target
         self._tag = tag
-        self._random = Random(f"{options.seed}/people")  # noqa: S311 - a mix to be repeated, no secret
+        self._random = Random(f"{options.seed}/people")  # noqa: S311 - must be reproducible
         self._keys = Random(f"{options.seed}/{tag}/keys")  # noqa: S311 - keys of made-up people
         self._moods = Random(f"{options.seed}/moods")  # noqa: S311 - likewise
         self._path = f"/v1/events/{load_event.rules.event}/registrations"
@@ -206,10 +206,10 @@ class Planner:
         random, mix = self._random, self._options.mix
         size = random.choices(self._sizes, self._weights)[0]
         person = draw_person(random, number, self._tag, size)
-        categories = tuple(self._category() for _ in range(size))
+        ticket_types = tuple(self._category() for _ in range(size))
         key = self._key()
-        first = self._register(number, Kind.REGISTER, key, person, categories)
-        # Every share is drawn for everybody, so that changing one leaves the others' people as they are.
+        first = self._register(number, Kind.REGISTER, key, person, ticket_types)
+        # Always draw all six numbers, so that changing one share does not affect the other behaviours.
         twin, retry, other, again, cancel, late = (random.random() for _ in range(6))
         script = Script([first])
         if twin < mix.duplicates:
@@ -218,14 +218,16 @@ class Planner:
             script.steps.append(self._again_as(Kind.RETRY, first))
         if other < mix.other_bodies:
             other_person = Person(person.name + " jr.", person.email, person.locale, person.party)
-            script.steps.append(self._register(number, Kind.OTHER_BODY, key, other_person, categories))
-        more: list[Request] = []
+            script.steps.append(self._register(number, Kind.OTHER_BODY, key, other_person, ticket_types))
+        later_steps: list[Request] = []
         if cancel < mix.cancels:
-            more.append(Request(number, Kind.CANCEL, self._key(), person.email, person.name, categories, b""))
+            later_steps.append(
+                Request(number, Kind.CANCEL, self._key(), person.email, person.name, ticket_types, b"")
+            )
         if again < mix.again and self._load_event.rules.one_per_email:
-            back = self._register(number, Kind.AGAIN, self._key(), person, categories)
-            more.insert(0 if late < 0.5 else len(more), back)
-        script.steps += more
+            second_registration = self._register(number, Kind.AGAIN, self._key(), person, ticket_types)
+            later_steps.insert(0 if late < 0.5 else len(later_steps), second_registration)
+        script.steps += later_steps
         return script
 
     def _category(self) -> str:
@@ -237,14 +239,14 @@ class Planner:
         return f"{self._keys.getrandbits(128):032x}"
 
     def _again_as(self, kind: Kind, first: Request) -> Request:
-        again = Request(
+        repeat = Request(
             first.person, kind, first.key, first.email, first.name, first.categories, first.payload
         )
-        again.impatient = first.impatient
-        return again
+        repeat.impatient = first.impatient
+        return repeat
 
     def _register(
-        self, number: int, kind: Kind, key: str, person: Person, categories: tuple[str, ...]
+        self, number: int, kind: Kind, key: str, person: Person, ticket_types: tuple[str, ...]
     ) -> Request:
         headers = {
             "Content-Type": "application/json",
@@ -255,25 +257,25 @@ class Planner:
         wait_s = 0 if impatient else self._options.wait_s
         if wait_s is not None:
             headers["Prefer"] = f"wait={wait_s}"
-        body = _encode(self._body(person, categories))
+        body = _encode(self._body(person, ticket_types))
         payload = request_bytes(self._target, "POST", self._path, headers, body)
-        made = Request(number, kind, key, person.email, person.name, categories, payload)
-        made.impatient = impatient
-        return made
+        request = Request(number, kind, key, person.email, person.name, ticket_types, payload)
+        request.impatient = impatient
+        return request
 
-    def _body(self, person: Person, categories: tuple[str, ...]) -> dict[str, Any]:
-        company = (None, *person.party)
-        seats: list[dict[str, Any]] = []
-        for category, name in zip(categories, company, strict=True):
-            seat: dict[str, Any] = {"category": category}
+    def _body(self, person: Person, ticket_types: tuple[str, ...]) -> dict[str, Any]:
+        companions = (None, *person.party)
+        tickets: list[dict[str, Any]] = []
+        for ticket_type, name in zip(ticket_types, companions, strict=True):
+            ticket: dict[str, Any] = {"category": ticket_type}
             if name is not None:
-                seat["attendee"] = {"name": name}
+                ticket["attendee"] = {"name": name}
             if self._load_event.seat_answers:
-                seat["answers"] = dict(self._load_event.seat_answers)
-            seats.append(seat)
+                ticket["answers"] = dict(self._load_event.seat_answers)
+            tickets.append(ticket)
         body: dict[str, Any] = {
             "contact": {"name": person.name, "email": person.email, "locale": person.locale},
-            "seats": seats,
+            "seats": tickets,
             "form_version": self._load_event.form_version,
         }
         if self._load_event.answers:
@@ -291,7 +293,7 @@ def cancel_bytes(target: Target, link: str, key: str, wait_s: int) -> bytes:
 
 def draw_schedule(rate_per_s: float, duration_s: float, gaps: Gaps, seed: int) -> list[int]:
     """Return when people come, in nanoseconds after the start."""
-    random = Random(f"{seed}/schedule")  # noqa: S311 - a schedule to be repeated, no secret
+    random = Random(f"{seed}/schedule")  # noqa: S311 - must be reproducible
     mean_s = 1.0 / rate_per_s
     at_s = 0.0
     schedule: list[int] = []

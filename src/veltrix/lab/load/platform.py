@@ -1,4 +1,4 @@
-"""Starts and stops a platform for tests: `veltrix serve` with its shipped settings."""
+"""Starts and stops a local `veltrix serve` process with default settings, for load tests and the demo."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class LocalPlatform:
     program: Sequence[str] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     _log_start: int = 0
-    """Where its part of the log begins: an earlier run in the same directory had another port."""
+    """The offset of this run's output in the log. Earlier runs have logged other ports."""
 
     @classmethod
     def start(
@@ -43,10 +43,10 @@ class LocalPlatform:
         program: Sequence[str] = (),
         environment: Mapping[str, str] | None = None,
     ) -> LocalPlatform:
-        """Start a platform with data and log in `directory`. Raises `PlatformError` if it fails.
+        """Start a platform with its data and log in `directory`. Raises `PlatformError` on failure.
 
-        `program` replaces the `veltrix` command, and `environment` is added to its environment; also for
-        `ask`.
+        `program` replaces the `veltrix` command, and `environment` adds variables. Both also apply to
+        `run_command`.
         """
         directory = directory.absolute()  # it becomes the working directory of the platform
         program, environment = program or _VELTRIX, {**shipped_environment(directory), **(environment or {})}
@@ -62,7 +62,7 @@ class LocalPlatform:
                 stderr=subprocess.STDOUT,
                 cwd=directory,
                 env=environment,
-                start_new_session=True,  # Ctrl-C is for whoever started it; it is then stopped in order
+                start_new_session=True,  # Ctrl-C reaches only the parent, which stops the platform
             )
         platform = cls("", data, log, process, 0.0, program, environment, log_start)
         try:
@@ -75,18 +75,18 @@ class LocalPlatform:
 
     @property
     def spool(self) -> Path:
-        """Return the directory of its mails."""
+        """The directory to which the platform writes its mails."""
         return self.data / "spool"
 
     def new_key(self, organizer: str = "demo", scopes: Sequence[str] = ("write",)) -> str:
         """Create an API key."""
-        allowed = [f"--scope={scope}" for scope in scopes]
-        made = self.ask("key", "create", "--organizer", organizer, *allowed, "--json")
-        return str(json.loads(made.stdout)["key"])
+        scope_options = [f"--scope={scope}" for scope in scopes]
+        result = self.ask("key", "create", "--organizer", organizer, *scope_options, "--json")
+        return str(json.loads(result.stdout)["key"])
 
     def ask(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         """Run another `veltrix` command on the same data. Raises `PlatformError` if it fails."""
-        done = subprocess.run(
+        result = subprocess.run(
             [*self.program, *arguments, "--data", str(self.data)],
             capture_output=True,
             text=True,
@@ -94,16 +94,17 @@ class LocalPlatform:
             env=self.environment,
             check=False,
         )
-        if check and done.returncode:
-            raise PlatformError(f"veltrix {' '.join(arguments)} ended with {done.returncode}: {done.stderr}")
-        return done
+        if check and result.returncode:
+            raise PlatformError(
+                f"veltrix {' '.join(arguments)} ended with {result.returncode}: {result.stderr}"
+            )
+        return result
 
     def is_running(self) -> bool:
-        """Return whether the process is running."""
         return self.process.poll() is None
 
     def stop(self) -> int | None:
-        """Stop it, by force if necessary, and return its exit code. May be called twice."""
+        """Stop the platform, by force if necessary, and return its exit code. Idempotent."""
         if self.is_running():
             self.process.send_signal(signal.SIGTERM)
             try:
@@ -132,9 +133,9 @@ _VELTRIX: Final = (sys.executable, "-m", "veltrix")
 
 def shipped_environment(directory: Path) -> dict[str, str]:
     """Return this process's environment without Veltrix settings, so that the shipped defaults apply."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("VELTRIX_")}
-    # Not that of the machine's service either: the demo would mail its people through a real server.
-    return {**kept, "VELTRIX_CONFIG": os.devnull, "XDG_CONFIG_HOME": str(directory / "no-configuration")}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("VELTRIX_")}
+    # Ignore the machine's configuration files too, or the demo could send mail through a real server.
+    return {**inherited, "VELTRIX_CONFIG": os.devnull, "XDG_CONFIG_HOME": str(directory / "no-configuration")}
 
 
 def _parsed(line: str) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Shows the progress of a run."""
+"""Progress reporting for load tests."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ class ProgressListener(Protocol):
     """Receives the progress of a run."""
 
     def phase(self, name: str, total: int) -> None:
-        """A part of the run begins."""
+        """Begin a phase with `total` items."""
         ...
 
     def reached(self, done: int) -> None:
-        """This much of it is done."""
+        """Report how many items of the current phase are done."""
         ...
 
 
 class NoProgress:
-    """Shows nothing."""
+    """A `ProgressListener` that shows nothing."""
 
     def phase(self, name: str, total: int) -> None:
-        """Ignore it."""
+        """Ignore the new phase."""
 
     def reached(self, done: int) -> None:
-        """Ignore it."""
+        """Ignore the progress."""
 
 
 class ProgressBars(AbstractContextManager["ProgressBars"]):
-    """Progress bars, drawn when something is reached. A thread would disturb the load generator."""
+    """Progress bars that redraw on updates, because a refresh thread would disturb the load generator."""
 
     def __init__(self, console: Console) -> None:
         columns = (
@@ -51,12 +51,10 @@ class ProgressBars(AbstractContextManager["ProgressBars"]):
         self._drawn_s = 0.0
 
     def __enter__(self) -> ProgressBars:
-        """Start drawing."""
         self._progress.start()
         return self
 
     def __exit__(self, *reason: object) -> None:
-        """Leave the bars as they are."""
         self._progress.refresh()
         self._progress.stop()
 

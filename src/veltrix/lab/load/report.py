@@ -1,4 +1,4 @@
-"""The report of a run: latencies and rates, the verdict, a table for people and an object for programs."""
+"""The report of a load test: latencies, rates and the verdict, as a table or as JSON."""
 
 from __future__ import annotations
 
@@ -103,7 +103,9 @@ def figures_of(attempts: tuple[Attempt, ...], late_ms: float, arrived_ns: int = 
     lines = [Line(kind, outcome, len(group), _latency(group)) for (kind, outcome), group in groups.items()]
     lines.sort(key=lambda line: (order.index(line.kind), -line.count))
     first_ns = arrived_ns or min((attempt.sent_ns for attempt in attempts), default=0)
-    registering = [each for each in attempts if each.kind in _REGISTERING and each.outcome in ANSWERED]
+    registering = [
+        attempt for attempt in attempts if attempt.kind in _REGISTERING and attempt.outcome in ANSWERED
+    ]
     return Figures(
         lines=tuple(lines),
         total=Line("all", "", len(attempts), _latency(attempts)),
@@ -121,23 +123,25 @@ def _outcome(attempt: Attempt) -> str:
 
 
 def _latency(attempts: Iterable[Attempt]) -> Latency | None:
-    return Latency.of_ns(each.latency_ns for each in attempts if each.latency_ns is not None)
+    return Latency.of_ns(attempt.latency_ns for attempt in attempts if attempt.latency_ns is not None)
 
 
 def _span_s(first_ns: int, attempts: Iterable[Attempt]) -> float:
-    read_ns = (each.settled_ns or each.received_ns for each in attempts)
-    last_ns = max((each for each in read_ns if each is not None), default=first_ns)
+    read_ns = (attempt.settled_ns or attempt.received_ns for attempt in attempts)
+    last_ns = max((time_ns for time_ns in read_ns if time_ns is not None), default=first_ns)
     return (last_ns - first_ns) / 1e9
 
 
 def _lateness(attempts: tuple[Attempt, ...], late_ms: float) -> Lateness | None:
-    planned = [each for each in attempts if not each.tried]  # what is repeated is late for another reason
-    behind_ns = [each.sent_ns - each.intended_ns for each in planned if each.intended_ns is not None]
-    by = Latency.of_ns(behind_ns)
-    if by is None:
+    first_attempts = [attempt for attempt in attempts if not attempt.tried]  # retries are not scheduled
+    behind_ns = [
+        attempt.sent_ns - attempt.intended_ns for attempt in first_attempts if attempt.intended_ns is not None
+    ]
+    delays = Latency.of_ns(behind_ns)
+    if delays is None:
         return None
-    late = sum(1 for each in behind_ns if each > late_ms * 1e6)
-    return Lateness(late, len(behind_ns), late_ms, by)
+    late = sum(1 for delay_ns in behind_ns if delay_ns > late_ms * 1e6)
+    return Lateness(late, len(behind_ns), late_ms, delays)
 
 
 EXIT_PASS: Final = 0
@@ -169,7 +173,7 @@ class Verdict:
 
 @dataclass(frozen=True, slots=True)
 class LoadReport:
-    """The result of a run. `reduced` says how small a limit made it, and which one.
+    """The result of a run. `reduced` is a note that is set if a system limit reduced the run's size.
 
     `began_unix_s` is when the first request was sent; `scripts` has every request with its bytes.
     """
@@ -197,10 +201,10 @@ class LoadReport:
         """Return the verdict: any violation is a FAIL; a load generator that was too slow makes the figures
         INVALID."""
         tolerated = {"unanswered"} if self.options.tolerate_unanswered else set()
-        found = [each for each in self.findings if each.breaches and each.check not in tolerated]
+        failed = [finding for finding in self.findings if finding.breaches and finding.check not in tolerated]
         note = f"reduced: {self.reduced}" if self.reduced else ""
-        if found:
-            reason = ", ".join(f"{finding.check} ({finding.breaches:,})" for finding in found)
+        if failed:
+            reason = ", ".join(f"{finding.check} ({finding.breaches:,})" for finding in failed)
             return Verdict("FAIL", reason, note)
         lateness = self.figures.lateness
         if lateness is not None and lateness.share > self.options.late_share_max:
@@ -229,7 +233,7 @@ def print_table(report: LoadReport, console: Console) -> None:
 
 
 def print_verdict(verdict: Verdict, console: Console) -> None:
-    """Print the last line alone, so that programs find it."""
+    """Print the verdict on a line of its own, so that scripts can find it."""
     console.print(Text(str(verdict), style=_STYLES[verdict.word]), soft_wrap=True)
 
 
@@ -262,8 +266,8 @@ def _label(finding: Finding) -> str:
 
 def _title(report: LoadReport) -> str:
     loop = "open loop" if report.options.open_loop else "closed loop"
-    more = f" and {len(report.options.also)} more" if report.options.also else ""
-    return f"{report.title} at {report.base_url}{more}, {loop}, seed {report.options.seed}"
+    suffix = f" and {len(report.options.also)} more" if report.options.also else ""
+    return f"{report.title} at {report.base_url}{suffix}, {loop}, seed {report.options.seed}"
 
 
 def _facts(report: LoadReport) -> Iterator[tuple[str, str]]:
@@ -317,7 +321,7 @@ def _ms(value: float) -> str:
 
 
 def as_json(report: LoadReport) -> dict[str, Any]:
-    """Return the report for programs. Numbers have their unit in their name."""
+    """Return the report as a JSON object. Key names include their unit."""
     figures, verdict = report.figures, report.verdict
     return {
         "verdict": verdict.word,
@@ -348,6 +352,7 @@ def as_json(report: LoadReport) -> dict[str, Any]:
         "ledger_read": report.history.ledger is not None,
         "began_unix_s": report.began_unix_s,
         "checks": {
-            each.check: {"breaches": each.breaches, "examples": each.examples} for each in report.findings
+            finding.check: {"breaches": finding.breaches, "examples": finding.examples}
+            for finding in report.findings
         },
     }

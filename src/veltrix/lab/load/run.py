@@ -22,12 +22,12 @@ from veltrix.lab.invariants.history import Attempt, Body, Kind, Outcome, read_an
 from veltrix.lab.load.client import Connection, Target, open_connection, request_bytes
 from veltrix.lab.load.plan import Request, Script, cancel_bytes
 
-_SLICE: Final = 200  # requests written before answers are looked at again
+_SLICE: Final = 200  # requests to write before yielding to the event loop
 _SWEEP_S: Final = 0.1
 _TICK_MIN_S: Final = 0.001  # a loop's timer has 1 ms; a shorter one would spin and take the server's CPU
 _REOPEN_PAUSE_S: Final = 0.05
 _REOPEN_PAUSE_MAX_S: Final = 1.0
-_OPENING_MAX_S: Final = 3.0  # a machine that is cut off says nothing at all
+_OPENING_MAX_S: Final = 3.0  # an unreachable host never responds
 _LOOKED_THROUGH: Final = 64
 
 
@@ -58,7 +58,7 @@ def quiet_collector() -> Iterator[None]:
 
 
 class Runner:
-    """Runs scripts to their end. The first `spares` connections are the second devices of duplicates."""
+    """Runs each person's script. The first `spares` connections send the concurrent duplicates (twins)."""
 
     def __init__(
         self,
@@ -77,9 +77,9 @@ class Runner:
         self._free: deque[Connection] = deque(connections[spares:])
         self._spare_set = set(connections[:spares])
         self._live = set(connections)
-        # They have a step to do (None) or something to ask again, and no connection for it.
+        # Scripts waiting for a connection, each with a request to resend or None for its next step.
         self._ready: deque[tuple[Script, Request | None]] = deque()
-        self._twins: deque[Script] = deque()  # they have a twin to send, and no second device
+        self._twins: deque[Script] = deque()  # scripts whose duplicate waits for a spare connection
         self._outstanding: deque[tuple[int, Connection, Request]] = deque()
         self._schedule: deque[int] | None = None
         self._timeout_ns = round(timeout_s * 1e9)
@@ -121,11 +121,11 @@ class Runner:
                 task.cancel()
             await asyncio.gather(*reopening, return_exceptions=True)
 
-    def _launch(self, left: int) -> None:
-        for _ in range(min(left, _SLICE)):
+    def _launch(self, remaining: int) -> None:
+        for _ in range(min(remaining, _SLICE)):
             self._start_next()
-        if left > _SLICE:
-            self._loop.call_soon(self._launch, left - _SLICE)
+        if remaining > _SLICE:
+            self._loop.call_soon(self._launch, remaining - _SLICE)
 
     def _start_next(self) -> None:
         script = next(self._scripts, None)
@@ -210,9 +210,9 @@ class Runner:
                 request.location = connection.headers().get("location", "")
             self.counts.answered += bool(status)
         if self._retry_policy.patience_s:
-            again = self._retry_policy.next(request, status, received_ns)
-            if again is not None:
-                self._go_on_asking(script, *again, connection)
+            retry = self._retry_policy.next(request, status, received_ns)
+            if retry is not None:
+                self._go_on_asking(script, *retry, connection)
                 return
             if followed is not None and status not in (0, 202):
                 followed.decided_status, followed.decided_body = status, body
@@ -291,11 +291,11 @@ class Runner:
         outstanding = self._outstanding
         while outstanding:
             sent_ns, connection, request = outstanding[0]
-            waits = connection.call is not None and connection.call[1] is request
-            if waits and sent_ns > limit_ns:
+            is_pending = connection.call is not None and connection.call[1] is request
+            if is_pending and sent_ns > limit_ns:
                 return
             outstanding.popleft()
-            if waits:
+            if is_pending:
                 request.timed_out = True
                 connection.abort()
 
@@ -440,42 +440,42 @@ _FOLLOW_WAIT_MAX_S: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """What a person does without a final answer. With `patience_s` 0 they give up."""
+    """Decides whether to retry or poll after a non-final response. `patience_s=0` disables both."""
 
     target: Target
     patience_s: float
     wait_s: int
 
     def next(self, request: Request, status: int, now_ns: int) -> tuple[float, Request] | None:
-        """Return the pause and the next request; None if there is none."""
+        """Return the pause and the next request to send, or None to stop."""
         if now_ns - (request.first_ns or request.sent_ns) > self.patience_s * 1e9:
             return None
-        asked = request.follows or request
+        original = request.follows or request
         if status == 202 or (request.follows is not None and status in _AGAIN):
-            follow = self._follow(asked)
+            follow = self._follow(original)
             if follow is not None:
                 return (0.0 if request.follows is None else _FOLLOW_PAUSE_S), follow
         if request.follows is None and status in _AGAIN:
-            return self._again(asked)
+            return self._again(original)
         return None
 
-    def _follow(self, asked: Request) -> Request | None:
-        found = urlsplit(location_in(asked))
-        if not found.path.startswith("/"):
+    def _follow(self, original: Request) -> Request | None:
+        location = urlsplit(location_in(original))
+        if not location.path.startswith("/"):
             return None
-        path = found.path + (f"?{found.query}" if found.query else "")
+        path = location.path + (f"?{location.query}" if location.query else "")
         wait_s = max(1, min(self.wait_s, _FOLLOW_WAIT_MAX_S))
         payload = request_bytes(self.target, "GET", path, {"Prefer": f"wait={wait_s}"})
-        follow = _blank(asked)
-        follow.payload, follow.follows = payload, asked
+        follow = _blank(original)
+        follow.payload, follow.follows = payload, original
         return follow
 
-    def _again(self, asked: Request) -> tuple[float, Request]:
-        """Return the same bytes under the same key, which can have an effect only once."""
-        again = _blank(asked)
-        again.tried = asked.tried + 1
-        asked.retry = again
-        return min(_PAUSE_MAX_S, _PAUSE_MIN_S * 2**asked.tried), again
+    def _again(self, original: Request) -> tuple[float, Request]:
+        """Return a backoff pause and a copy of the request with the same idempotency key."""
+        retry = _blank(original)
+        retry.tried = original.tried + 1
+        original.retry = retry
+        return min(_PAUSE_MAX_S, _PAUSE_MIN_S * 2**original.tried), retry
 
 
 def _blank(request: Request) -> Request:

@@ -1,1 +1,1 @@
-"""Rehearsals: faults on a real cluster under load."""
+"""Rehearsals: fault-injection tests on a real cluster under load."""

@@ -1,4 +1,4 @@
-"""People who pay and cancel throughout a rehearsal, and the check that their money is right afterwards."""
+"""Simulated buyers who pay and cancel during a fault rehearsal, and the check of their money afterwards."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _ARRIVAL_S: Final = 10.0
 
 @dataclass(slots=True)
 class Buyer:
-    """`cancels`: sends one cancellation and does not retry it, like somebody who closes the browser."""
+    """A simulated buyer. If `cancels` is set, the buyer sends one cancellation and never retries it."""
 
     email: str
     events: Sequence[str]
@@ -35,10 +35,10 @@ class Buyer:
 
 
 class Buyers:
-    """Buyers of single tickets and of a course, which is in several partitions. Half of them cancel.
+    """Buyers of single tickets and of a course that spans several partitions. Half of them cancel.
 
-    The fault meets them at every stage: some have tickets and cancel, some are on the provider's page and
-    pay, and more arrive until it is healed.
+    The fault hits them at every stage: some are about to cancel, some are about to pay, and more arrive until
+    the fault ends.
     """
 
     def __init__(self, shop: Shop, provider: Provider) -> None:
@@ -51,14 +51,14 @@ class Buyers:
         self.all: list[Buyer] = []
 
     async def prepare(self) -> None:
-        """Open the events, and bring the first buyers to where the fault will meet them."""
+        """Open the events, and take the first buyers up to their last step."""
         shop = self._shop
         course = await shop.open_series(_COURSE_OCCURRENCES, _CAPACITY, only_together=True)
         self._offers = [[await shop.open_event(_CAPACITY)], course]
         await asyncio.gather(*(self._begin(self._new_buyer()) for _ in range(_BEFORE_FAULT)))
 
     async def during(self, duration_s: float) -> None:
-        """Let the first buyers continue, and more arrive for this time."""
+        """Let the first buyers finish, and start new buyers for `duration_s`."""
         self._tasks += [asyncio.create_task(self._finish(buyer)) for buyer in self.all]
         end_s = time.monotonic() + duration_s
         while (left_s := end_s - time.monotonic()) > 0:
@@ -70,15 +70,15 @@ class Buyers:
         ended, waiting = await asyncio.wait(self._tasks, timeout=self._shop.patience_s)
         failures = [f"a buyer could not go on: {task.exception()!r}" for task in ended if task.exception()]
         failures += ["a buyer is still waiting"] * len(waiting)
-        wrong: list[str] = []
+        mismatches: list[str] = []
 
         async def is_settled() -> bool:
-            wrong[:] = filter(None, [await self._violation(buyer) for buyer in self.all])
-            return not wrong
+            mismatches[:] = filter(None, [await self._violation(buyer) for buyer in self.all])
+            return not mismatches
 
         with suppress(ClientError):
             await self._shop.until(is_settled, "")
-        return [*failures, *wrong]
+        return [*failures, *mismatches]
 
     async def close(self) -> None:
         for task in self._tasks:
@@ -113,7 +113,7 @@ class Buyers:
             await self._shop.send("POST", f"/v1/registrations/{buyer.links[0]}/{action}", public=True)
 
     async def _violation(self, buyer: Buyer) -> str:
-        """How tickets, ledger and provider differ from what the buyer did; empty if they do not."""
+        """Describe how the tickets, ledger and provider differ from what is expected, or return ""."""
         price_minor = PRICE_MINOR * len(buyer.events)
         kept_minor = price_minor * (100 - REFUND_PERCENT) // 100 if buyer.cancels else price_minor
         expected = [

@@ -1,4 +1,4 @@
-"""The operator's commands that a rehearsal runs."""
+"""Runs `veltrix` commands against the cluster of a fault rehearsal."""
 
 from __future__ import annotations
 
@@ -15,20 +15,23 @@ ORGANIZER: Final = "rehearsal"
 def new_key(cluster: LocalCluster) -> str:
     """Create an API key that may do everything, as an operator does."""
     scopes = ("--scope", "write", "--scope", "admin")
-    made = _veltrix(cluster, "key", "create", "--organizer", ORGANIZER, *scopes, "--json")
-    if made.returncode:
-        raise ClusterError(f"no API key could be made: {made.stderr.strip()}")
-    return str(json.loads(made.stdout)["key"])
+    result = _veltrix(cluster, "key", "create", "--organizer", ORGANIZER, *scopes, "--json")
+    if result.returncode:
+        raise ClusterError(f"no API key could be made: {result.stderr.strip()}")
+    return str(json.loads(result.stdout)["key"])
 
 
 def audit(cluster: LocalCluster) -> dict[str, Any]:
     """Return the result of `veltrix audit`."""
-    done = _veltrix(cluster, "audit", "--json")
+    result = _veltrix(cluster, "audit", "--json")
     try:
-        said: dict[str, Any] = json.loads(done.stdout)
+        report: dict[str, Any] = json.loads(result.stdout)
     except ValueError:
-        return {"verdict": "no verdict", "reason": done.stderr.strip()[-300:] or f"code {done.returncode}"}
-    return said
+        return {
+            "verdict": "no verdict",
+            "reason": result.stderr.strip()[-300:] or f"code {result.returncode}",
+        }
+    return report
 
 
 def _veltrix(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProcess[str]:

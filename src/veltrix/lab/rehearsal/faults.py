@@ -1,4 +1,4 @@
-"""The faults of a rehearsal: what is done, for how long, and the expected recovery."""
+"""The faults that a rehearsal can inject into a cluster, with their durations and recovery goals."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _PACKET_DELAY_MS: Final = 10
 
 
 class Measure(StrEnum):
-    """What a goal is about."""
+    """The time that a recovery goal limits: the pause in deciding or in intake, or a partition hand-over."""
 
     DECIDING = "deciding"
     INTAKE = "intake"
@@ -82,12 +82,12 @@ class FaultContext:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One rehearsed fault. `goal_s` limits the pause of what `measure` names.
+    """A fault to rehearse. `goal_s` is the limit for the time that `measure` names.
 
-    `inject` starts it, `heal` ends it after `hold_s`; `prepare` runs before the load starts. With `buyers`,
-    people also pay and cancel, and fewer register for free, because they pile up for minutes. The cluster
-    cannot fail over from a fault that `lasts`, so the recovery is the end of that fault. A fault that
-    `is_total` leaves no process that could serve a page, and is rehearsed without browsers.
+    `prepare` runs before the load starts, `inject` starts the fault, and `heal` ends it after `hold_s`.
+    `buyers` adds people who pay and cancel, and lowers the rate of free registrations, which would pile up
+    for minutes. `lasts` means that the cluster cannot fail over, so it recovers only when the fault ends.
+    `is_total` means that no process can serve a page, so no browsers are simulated.
     """
 
     name: str
@@ -119,7 +119,7 @@ def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[
     return [topic.partitions[partition].leader for partition in partitions if partition in topic.partitions]
 
 
-# What is done
+# Injecting and healing faults
 
 
 def _do_nothing(context: FaultContext) -> None:
@@ -208,7 +208,7 @@ def _kill_processing(context: FaultContext) -> None:
 
 def _set_provider(*, is_down: bool) -> Callable[[FaultContext], None]:
     def switch(context: FaultContext) -> None:
-        assert context.provider is not None, "the fault has buyers"
+        assert context.provider is not None, "this fault needs a payment provider"
         context.provider.is_down = is_down
 
     return switch
@@ -222,11 +222,11 @@ def _start_everything(context: FaultContext) -> None:
     context.cluster.up()
 
 
-def _cut(way: Direction) -> Callable[[FaultContext], None]:
+def _cut(direction: Direction) -> Callable[[FaultContext], None]:
     def cut(context: FaultContext) -> None:
         context.victims = context.cluster.plan.named(context.host)
         context.sidelined = [node for node in context.victims if node.kind is Kind.PROCESSING]
-        context.cluster.cut(context.host, way)
+        context.cluster.cut(context.host, direction)
 
     return cut
 
@@ -244,45 +244,45 @@ def gather_leaders(context: FaultContext) -> None:
     context.host = context.leader(Kind.KAFKA).host
     _move(context, Kind.ETCD, _move_etcd)
     _move(context, Kind.POSTGRES, _switch_over)
-    others = [
+    engine_nodes = [
         node
         for node in cluster.plan.named(context.host)
         if node.kind in (Kind.ETCD, Kind.POSTGRES, Kind.KAFKA)
     ]
-    for node in others:
+    for node in engine_nodes:
         if context.leader(node.kind).name != node.name:
             raise ClusterError(f"the leader of {node.kind.value} could not be moved to {context.host}")
 
 
-def _move(context: FaultContext, kind: Kind, how: Callable[[FaultContext, Node, Node], None]) -> None:
-    wanted = next(node for node in context.cluster.plan.of(kind) if node.host == context.host)
+def _move(context: FaultContext, kind: Kind, move_leader: Callable[[FaultContext, Node, Node], None]) -> None:
+    target = next(node for node in context.cluster.plan.of(kind) if node.host == context.host)
     deadline_s = time.monotonic() + _MOVING_S
     while time.monotonic() < deadline_s:
         leader = context.cluster.leader_of(kind)
-        if leader is not None and leader.name == wanted.name:
+        if leader is not None and leader.name == target.name:
             return
         if leader is not None:
-            how(context, leader, wanted)
+            move_leader(context, leader, target)
         time.sleep(1.0)
 
 
-def _move_etcd(context: FaultContext, leader: Node, wanted: Node) -> None:
+def _move_etcd(context: FaultContext, leader: Node, target: Node) -> None:
     etcdctl = [*context.cluster.launcher.with_etcdctl(leader), "etcdctl"]
     members = subprocess.run([*etcdctl, "member", "list"], capture_output=True, text=True, check=False).stdout
     for line in members.splitlines():
         member_id, _, name, *_ = line.split(", ")
-        if name == wanted.name:
+        if name == target.name:
             subprocess.run([*etcdctl, "move-leader", member_id], capture_output=True, check=False)
 
 
-def _switch_over(context: FaultContext, leader: Node, wanted: Node) -> None:
+def _switch_over(context: FaultContext, leader: Node, target: Node) -> None:
     """Ask Patroni for a switchover. It waits until the candidate has all data."""
     launcher = context.cluster.launcher
     headers = {"Content-Type": "application/json"}
     if launcher.credentials:
         login = f"patroni:{launcher.credentials.password('patroni_api')}"
         headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
-    body = json.dumps({"leader": leader.name, "candidate": wanted.name})
+    body = json.dumps({"leader": leader.name, "candidate": target.name})
     try:
         with closing(connect(leader.endpoint("rest"), launcher.tls_context(), 20)) as connection:
             connection.request("POST", "/switchover", body, headers)

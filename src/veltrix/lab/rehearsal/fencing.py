@@ -16,9 +16,9 @@ _TAKES: Final = "partition_taken"
 
 @dataclass(slots=True)
 class Moments:
-    """The moments of a rehearsal in monotonic seconds, and the length of each log when the fault began.
+    """The timestamps of a rehearsal in monotonic seconds, and each log's size when the fault began.
 
-    `absent` names nodes that did not come back.
+    `absent` is an error message if some nodes did not come back.
     """
 
     struck_s: float = 0.0
@@ -31,54 +31,54 @@ class Moments:
     logs: dict[str, int] = field(default_factory=dict)
 
     def remember(self, cluster: LocalCluster) -> None:
-        """Store the current length of processing's logs."""
+        """Record the current log size of each processing node."""
         for node in cluster.plan.of(Kind.PROCESSING):
             path = cluster.registry.log(node.name)
             self.logs[node.name] = path.stat().st_size if path.exists() else 0
 
 
 def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str], list[str]]:
-    """Return evidence that sidelined processes were fenced, and violations."""
+    """Return evidence that the paused, slowed or isolated processes were fenced, and any violations."""
     evidence: list[str] = []
-    broken: list[str] = []
+    violations: list[str] = []
     for node in context.sidelined:
-        after = context.offsets.first_after(node.name, moments.healing_s)
+        sample = context.offsets.first_after(node.name, moments.healing_s)
         entries = entries_of(context.cluster, node.name, moments.logs.get(node.name, 0))
-        downs = [entry for entry in entries if entry.get("message") in _STEPS_DOWN]
-        fenced = sum(entry["message"] == "fenced" for entry in downs)
-        takers, taken = _taken(context, moments, node.name)
-        if takers:
-            evidence.append(f"{', '.join(sorted(takers))} took partitions under higher terms")
+        step_downs = [entry for entry in entries if entry.get("message") in _STEPS_DOWN]
+        fenced = sum(entry["message"] == "fenced" for entry in step_downs)
+        new_owners, taken = _taken(context, moments, node.name)
+        if new_owners:
+            evidence.append(f"{', '.join(sorted(new_owners))} took partitions under higher terms")
         else:
-            broken.append(f"nobody took the partitions of {node.name}")
+            violations.append(f"nobody took the partitions of {node.name}")
         if fenced:
             evidence.append(f"{node.name} was fenced {fenced} times")
-        if after is None:
+        if sample is None:
             continue
         for partition, taken_at in sorted(taken.items()):
-            stands = after.offsets.get(partition)
-            if stands is None or _takes_back(entries, partition):
+            position = sample.offsets.get(partition)
+            if position is None or _takes_back(entries, partition):
                 continue
-            if stands > taken_at:
-                broken.append(f"{node.name} went on deciding partition {partition} beyond {taken_at}")
+            if position > taken_at:
+                violations.append(f"{node.name} went on deciding partition {partition} beyond {taken_at}")
             else:
-                evidence.append(f"{node.name} left partition {partition} at {stands}, taken at {taken_at}")
-    return evidence, broken
+                evidence.append(f"{node.name} left partition {partition} at {position}, taken at {taken_at}")
+    return evidence, violations
 
 
 def _taken(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
-    """Return who took partitions over since the fault, and at which offset first."""
-    takers: set[str] = set()
+    """Return the other nodes that took over partitions since the fault, and each first takeover offset."""
+    new_owners: set[str] = set()
     taken: dict[int, int] = {}
     for other in context.offsets.nodes:
         if other.name == name:
             continue
         for entry in entries_of(context.cluster, other.name, moments.logs.get(other.name, 0)):
             if entry.get("message") == _TAKES:
-                takers.add(other.name)
+                new_owners.add(other.name)
                 partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))
                 taken[partition] = min(offset, taken.get(partition, offset))
-    return takers, taken
+    return new_owners, taken
 
 
 def _takes_back(entries: list[dict[str, object]], partition: int) -> bool:

@@ -31,38 +31,38 @@ Pair = tuple[float, float]
 def decision_times(history: History) -> list[Pair]:
     """Return when each command was first sent and when its decision was first read."""
     pairs = []
-    for asked in history.commands.values():
-        read = [
-            each.settled_ns or each.received_ns
-            for each in asked.attempts
-            if each.answer is not None and each.received_ns is not None
+    for command in history.commands.values():
+        received_ns = [
+            attempt.settled_ns or attempt.received_ns
+            for attempt in command.attempts
+            if attempt.answer is not None and attempt.received_ns is not None
         ]
-        if read:
-            pairs.append((asked.first.sent_ns / 1e9, min(time_ns or 0 for time_ns in read) / 1e9))
+        if received_ns:
+            pairs.append((command.first.sent_ns / 1e9, min(time_ns or 0 for time_ns in received_ns) / 1e9))
     return pairs
 
 
 def acceptance_times(history: History) -> list[Pair]:
-    """Return the same for "it is in the log", for requests that asked not to wait for the decision."""
+    """Return when each `Prefer: wait=0` command was first sent and first acknowledged as logged."""
     pairs = []
-    for asked in history.commands.values():
-        if not asked.first.impatient:
+    for command in history.commands.values():
+        if not command.first.impatient:
             continue
-        read = [
-            each.received_ns
-            for each in asked.attempts
-            if each.received_ns is not None and (each.answer is not None or each.status_code == 202)
+        received_ns = [
+            attempt.received_ns
+            for attempt in command.attempts
+            if attempt.received_ns is not None and (attempt.answer is not None or attempt.status_code == 202)
         ]
-        if read:
-            pairs.append((asked.first.sent_ns / 1e9, min(read) / 1e9))
+        if received_ns:
+            pairs.append((command.first.sent_ns / 1e9, min(received_ns) / 1e9))
     return pairs
 
 
 def longest_stall(pairs: Iterable[Pair], from_s: float, until_s: float) -> float:
-    """Return the longest stall that begins before `until_s` and ends after `from_s`, counted from there; or
-    0.
+    """Return the length of the longest stall that overlaps `from_s` to `until_s`, or 0.
 
-    It begins with the last answer before it, or when the first of the waiting requests was sent.
+    A stall begins at the latest of `from_s`, the previous response, and the sending of the oldest waiting
+    request.
     """
     done = sorted((done_s, sent_s) for sent_s, done_s in pairs)
     oldest_waiting_s = [0.0] * len(done)
@@ -104,15 +104,15 @@ class OffsetWatcher:
 
     async def _watch(self, node: Node) -> None:
         http = HttpClient(Target.of(f"http://{node.endpoint('operations')}"), timeout_s=_LOOK_MAX_S)
-        seen = self.samples.setdefault(node.name, [])
+        samples = self.samples.setdefault(node.name, [])
         try:
             while True:
                 try:
-                    answer = await http.ask("GET", "/metrics")
+                    response = await http.ask("GET", "/metrics")
                 except ClientError:
                     await http.close()
                 else:
-                    seen.append(read_sample(answer.body))
+                    samples.append(read_sample(response.body))
                 await asyncio.sleep(LOOK_EVERY_S)
         finally:
             await http.close()
@@ -130,19 +130,19 @@ class OffsetWatcher:
         return latest[1] or None
 
     def moves(self, partition: int) -> list[float]:
-        """Return when the partition was seen further than before, whichever process decided it."""
-        seen = sorted(
+        """Return the times at which the partition's offset reached a new maximum in any process."""
+        positions = sorted(
             (sample.at_s, sample.offsets[partition])
             for samples in self.samples.values()
             for sample in samples
             if partition in sample.offsets
         )
-        moves, furthest = [], -1
-        for at_s, offset in seen:
+        times_s, furthest = [], -1
+        for at_s, offset in positions:
             if offset > furthest:
                 furthest = offset
-                moves.append(at_s)
-        return moves
+                times_s.append(at_s)
+        return times_s
 
     def pause_of(self, partition: int, from_s: float, until_s: float) -> float:
         """Return the longest time without progress that began before `until_s`, counted from `from_s`."""

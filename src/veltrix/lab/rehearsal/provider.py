@@ -43,7 +43,7 @@ class Checkout:
 
     @property
     def balance_minor(self) -> int:
-        """What was paid and not refunded."""
+        """The amount paid minus the refunds."""
         paid_minor = self.amount_minor if self.status == "complete" else 0
         return paid_minor - sum(int(refund["amount"]) for refund in self.refunds)
 
@@ -78,7 +78,7 @@ class Provider:
         return self.checkouts[page_url.rpartition("/")[2]]
 
     async def pay(self, page_url: str) -> None:
-        """Pay on a page unless it is closed, and retry the webhook until it has an answer below 500."""
+        """Complete an open checkout, and retry its webhook until the response status is below 500."""
         checkout = self.checkout_at(page_url)
         if checkout.status != "open":
             return

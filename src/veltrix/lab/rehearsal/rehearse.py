@@ -77,33 +77,34 @@ class _Started:
                     load.result()
 
     def phase(self, name: str, total: int) -> None:
-        """A part of the run begins."""
         del total
         self.count += name in ("registering", "browsing")
 
     def reached(self, done: int) -> None:
-        """Ignore it."""
+        """Ignore the progress."""
 
 
-async def rehearse(stage: Stage, fault: Fault, rehearsal: Rehearsal, say: Say = lambda text: None) -> Result:
+async def rehearse(
+    stage: Stage, fault: Fault, rehearsal: Rehearsal, report_status: Say = lambda text: None
+) -> Result:
     """Rehearse one fault. Raises `ClusterError` if that is not possible."""
     cluster = stage.cluster
-    say("waiting until all is ready")
+    report_status("waiting until all is ready")
     await _all_ready(cluster)
     context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.of(Kind.PROCESSING)), stage.provider)
     if fault.prepare is not None:
-        say("setting the scene")
+        report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await _all_ready(cluster)
     fault, buyers = replace(fault, hold_s=fault.hold_s * rehearsal.hold_share), None
     try:
         if fault.buyers:
-            say("selling the first tickets")
+            report_status("selling the first tickets")
             rehearsal = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _RATE_WITH_BUYERS)
             buyers = Buyers(stage.shop(fault.hold_s + PATIENCE_S), stage.provider)
             await buyers.prepare()
         with context.slowdowns:
-            return await _under_load(stage, context, fault, rehearsal, say, buyers)
+            return await _under_load(stage, context, fault, rehearsal, report_status, buyers)
     except ClientError as error:
         raise ClusterError(f"the load could not go on: {error}") from error
     finally:
@@ -112,10 +113,15 @@ async def rehearse(stage: Stage, fault: Fault, rehearsal: Rehearsal, say: Say = 
 
 
 async def _under_load(
-    stage: Stage, context: FaultContext, fault: Fault, rehearsal: Rehearsal, say: Say, buyers: Buyers | None
+    stage: Stage,
+    context: FaultContext,
+    fault: Fault,
+    rehearsal: Rehearsal,
+    report_status: Say,
+    buyers: Buyers | None,
 ) -> Result:
     cluster, offsets, started = context.cluster, context.offsets, _Started()
-    looking = asyncio.create_task(offsets.watch())
+    watcher = asyncio.create_task(offsets.watch())
     loads = [asyncio.create_task(execute(options, started)) for options in _loads(stage, fault, rehearsal)]
     browsing = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _BROWSER_SHARE, events=2)
     crowds = [
@@ -126,35 +132,37 @@ async def _under_load(
     moments, wrong_money = Moments(), list[str]()
     try:
         await started.wait_for([*loads, *crowds])
-        say("load runs")
+        report_status("load runs")
         await asyncio.sleep(rehearsal.warm_s)
         context.partitions = _busy(offsets)
         moments.remember(cluster)
         moments.struck_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
         moments.done_s = time.monotonic()
-        say(f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.says}")
+        report_status(
+            f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.says}"
+        )
         await (asyncio.sleep(fault.hold_s) if buyers is None else buyers.during(fault.hold_s))
         moments.healing_s = time.monotonic()
         await asyncio.to_thread(fault.heal, context)
         moments.healed_s = time.monotonic()
-        say("healed; waiting until everybody is answered and told")
+        report_status("healed; waiting until everybody is answered and told")
         if buyers is not None:
             wrong_money = await buyers.violations()
             moments.settled_s = time.monotonic()
-        reports, browsed = await asyncio.gather(*loads), await asyncio.gather(*crowds)
+        reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*crowds)
         try:
             await _all_ready(cluster, heal=context)
         except ClusterError as error:
             moments.absent = f"not all came back: {error}".partition("\n")[0]
         moments.ready_s = time.monotonic()
     finally:
-        for task in (*loads, *crowds, looking):
+        for task in (*loads, *crowds, watcher):
             task.cancel()
-        await asyncio.gather(*loads, *crowds, looking, return_exceptions=True)
-    say("auditing")
-    audited = await asyncio.to_thread(audit, cluster)
-    result = _judged(fault, context, moments, reports, browsed, audited)
+        await asyncio.gather(*loads, *crowds, watcher, return_exceptions=True)
+    report_status("auditing")
+    audit_report = await asyncio.to_thread(audit, cluster)
+    result = _judged(fault, context, moments, reports, browser_reports, audit_report)
     if buyers is None:
         return result
     return replace(
@@ -173,7 +181,7 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
     rate_per_s = rehearsal.rate_per_s / rehearsal.events
     duration_s = rehearsal.warm_s + hold_s + rehearsal.after_s
     people = rate_per_s * duration_s
-    # Enough for all who wait at a time: each is held open for a while, then follows a 202.
+    # Enough connections for everybody who waits during the fault, first for a 202 and then by polling.
     connections = max(_CONNECTIONS_MIN, ceil(2 * rate_per_s * (hold_s + 10)))
     for number in range(rehearsal.events):
         first, *also = urls[number % len(urls) :] + urls[: number % len(urls)]
@@ -199,18 +207,18 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
 
 
 def _busy(offsets: OffsetWatcher) -> list[int]:
-    """The partitions that move under this load."""
-    seen = {
+    """Return the partitions whose offsets advance under this load."""
+    partitions = {
         partition
         for samples in offsets.samples.values()
         for sample in samples
         for partition in sample.offsets
     }
-    return sorted(partition for partition in seen if len(offsets.moves(partition)) > 2)
+    return sorted(partition for partition in partitions if len(offsets.moves(partition)) > 2)
 
 
 async def _all_ready(cluster: LocalCluster, heal: FaultContext | None = None) -> None:
-    """Everything runs and does its work; what a fault ended for good is started again."""
+    """Restart any stopped nodes, and wait until all nodes are ready."""
     nodes = cluster.plan.nodes
     deadline_s = time.monotonic() + READY_S
     while True:
@@ -225,7 +233,7 @@ async def _all_ready(cluster: LocalCluster, heal: FaultContext | None = None) ->
             break
         await asyncio.sleep(_READY_AGAIN_S)
     if heal is not None:
-        await asyncio.sleep(_READY_AGAIN_S)  # one more look at metrics and logs of who came back
+        await asyncio.sleep(_READY_AGAIN_S)  # allow another metrics sample of the recovered nodes
 
 
 def _judged(
@@ -233,8 +241,8 @@ def _judged(
     context: FaultContext,
     moments: Moments,
     reports: Sequence[LoadReport],
-    browsed: Sequence[BrowserReport],
-    audited: dict[str, Any],
+    browser_reports: Sequence[BrowserReport],
+    audit_report: dict[str, Any],
 ) -> Result:
     histories = [report.history for report in reports]
     from_s, until_s = moments.struck_s, moments.healing_s
@@ -245,15 +253,15 @@ def _judged(
     offsets = [context.offsets.pause_of(partition, from_s, until_s) for partition in context.partitions]
     findings = dict.fromkeys(CHECKS, 0)
     examples: list[str] = []
-    visits = [visit for report in browsed for visit in report.visits]
+    visits = [visit for report in browser_reports for visit in report.visits]
     findings[NO_TICKET] = sum(visit.result is not Seen.TICKET for visit in visits)
-    for report in [*reports, *(report.orders for report in browsed)]:
+    for report in [*reports, *(report.orders for report in browser_reports)]:
         for finding in report.findings:
             findings[finding.check] += finding.breaches
             examples += [f"{finding.check}: {text}" for text in finding.examples]
     last_s = max((done_s for history in histories for _, done_s in decision_times(history)), default=from_s)
-    evidence, broken = fencing_evidence(context, moments)
-    broken += [moments.absent] if moments.absent else []
+    evidence, violations = fencing_evidence(context, moments)
+    violations += [moments.absent] if moments.absent else []
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
     recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(deciding)
     return Result(
@@ -275,24 +283,24 @@ def _judged(
         repeated=sum(report.repeated for report in reports),
         followed=sum(report.followed for report in reports),
         checks=findings,
-        examples=tuple([*examples, *broken][:_EXAMPLES]),
-        audit=str(audited.get("verdict", "no verdict")),
-        audit_reason=str(audited.get("reason", "")),
+        examples=tuple([*examples, *violations][:_EXAMPLES]),
+        audit=str(audit_report.get("verdict", "no verdict")),
+        audit_reason=str(audit_report.get("reason", "")),
         victims=tuple(node.name for node in context.victims),
         evidence=tuple(evidence),
-        fenced=not broken,
+        fenced=not violations,
         at_unix_s=time.time(),
     )
 
 
 def failed_rehearsal(fault: Fault, error: Exception) -> Result:
     """Return the result of a rehearsal that could not be completed."""
-    nothing = dict.fromkeys(CHECKS, 0)
+    no_violations = dict.fromkeys(CHECKS, 0)
     return Result(
         fault=fault.name,
         measure=fault.measure,
         goal_s=fault.goal_s,
-        checks=nothing,
+        checks=no_violations,
         error=f"{type(error).__name__}: {error}",
         at_unix_s=time.time(),
     )

@@ -1,4 +1,4 @@
-"""The results of rehearsals: a table for people, one for the documentation, and an object for programs."""
+"""The results of fault rehearsals, as a terminal table, a Markdown table or JSON."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class Result:
 
     @property
     def pause_s(self) -> float:
-        """Return the pause that the goal is about."""
+        """The measured time that the fault's goal limits."""
         if self.measure == Measure.HAND_OVER:
             return self.hand_over_s
         return self.intake_s if self.measure == Measure.INTAKE else self.deciding_s
@@ -107,7 +107,7 @@ class Row:
     results: Sequence[Result]
 
     def spread(self, name: str) -> str:
-        """Return minimum, median and maximum of a time."""
+        """Format the minimum, median and maximum of the result field `name`."""
         values = sorted(getattr(result, name) for result in self.results if not result.error)
         if not values:
             return "-"
@@ -117,7 +117,7 @@ class Row:
 
     @property
     def pause_s(self) -> float:
-        """Return the worst time that the goal is about."""
+        """The worst `pause_s` of the results."""
         return max(result.pause_s for result in self.results)
 
     def noticed(self) -> list[str]:
@@ -148,7 +148,7 @@ class Row:
 def rows_of(results: Iterable[Result]) -> list[Row]:
     """Group results by fault, in the order of the faults."""
     results = list(results)
-    rows = [Row(fault.name, [each for each in results if each.fault == fault.name]) for fault in FAULTS]
+    rows = [Row(fault.name, [result for result in results if result.fault == fault.name]) for fault in FAULTS]
     return [row for row in rows if row.results]
 
 
@@ -201,7 +201,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
 
 def markdown(results: Sequence[Result], remark: str) -> str:
     """Return the table for docs/operators/recovery.md."""
-    commands = sum(each.commands for each in results)
+    commands = sum(result.commands for result in results)
     columns = (
         "fault", "goal", "n", "deciding again", "the goal's time", "error pages", "lost orders",
         "longest wait", "after recovery", "verdict",
@@ -236,11 +236,11 @@ def write_markdown(path: Path, text: str) -> None:
 
 
 def as_json(results: Sequence[Result]) -> dict[str, Any]:
-    """Return the results for programs. Numbers have their unit in their name."""
+    """Return the results as a JSON object. Key names include their unit."""
     return {
-        "verdict": "PASS" if all(each.verdict == "PASS" for each in results) else "FAIL",
-        "kept": all(each.kept for each in results),
-        "results": [{**asdict(each), "verdict": each.verdict} for each in results],
+        "verdict": "PASS" if all(result.verdict == "PASS" for result in results) else "FAIL",
+        "kept": all(result.kept for result in results),
+        "results": [{**asdict(result), "verdict": result.verdict} for result in results],
     }
 
 
@@ -256,8 +256,8 @@ def read_results(path: Path) -> list[Result]:
         return []
     results = []
     for line in path.read_text(encoding="utf-8").splitlines():
-        found = json.loads(line)
+        values = json.loads(line)
         for name in ("examples", "victims", "evidence"):
-            found[name] = tuple(found[name])
-        results.append(Result(**found))
+            values[name] = tuple(values[name])
+        results.append(Result(**values))
     return results

@@ -35,8 +35,10 @@ Json = dict[str, Any]
 
 
 class Shop:
-    """Requests are sent as the organizer, unless they are `public`. Methods raise `ClientError` if a request
-    is refused, or has no result within `patience_s`."""
+    """An API client that acts as the organizer, or as a buyer for `public` requests.
+
+    Methods raise `ClientError` if a request is refused, or has no result within `patience_s`.
+    """
 
     def __init__(self, client: httpx2.AsyncClient, urls: Sequence[str], key: str, patience_s: float) -> None:
         self._client = client
@@ -71,7 +73,7 @@ class Shop:
         return await self.until(attempt, f"{method} {path} was not decided")
 
     async def call(self, method: str, path: str, body: Json | None = None, *, public: bool = False) -> Json:
-        """The result of a request that must succeed."""
+        """Send a request that must succeed, and return its JSON body."""
         response = await self.decided(method, path, body, public=public)
         if not response.is_success:
             raise ClientError(f"{method} {path}: {response.status_code} {response.text[:300]}")
@@ -130,15 +132,15 @@ class Shop:
     async def request_order(self, events: Sequence[str], email: str, **options: object) -> httpx2.Response:
         """Ask for one ticket of each event: a registration for one, and a booking for several."""
         body: Json = {"contact": {"name": "Buyer", "email": email}, "payment": "online", **options}
-        seats = [{"category": "ticket"}]
+        tickets = [{"category": "ticket"}]
         if len(events) == 1:
-            path, body["seats"] = f"/v1/events/{events[0]}/registrations", seats
+            path, body["seats"] = f"/v1/events/{events[0]}/registrations", tickets
         else:
-            path, body["dates"] = "/v1/bookings", [{"event": event, "seats": seats} for event in events]
+            path, body["dates"] = "/v1/bookings", [{"event": event, "seats": tickets} for event in events]
         return await self.decided("POST", path, body, public=True)
 
     async def order(self, events: Sequence[str], email: str, **options: object) -> list[str]:
-        """The links of an order that must succeed."""
+        """Place an order that must succeed, and return the links of its registrations."""
         response = await self.request_order(events, email, **options)
         result = response.json()
         links = [part.get("link") for part in result.get("dates", [result])]
@@ -147,7 +149,7 @@ class Shop:
         return links
 
     async def open_checkout(self, link: str) -> str:
-        """The URL of the provider's page."""
+        """Start an online payment, and return the URL of the provider's page."""
 
         async def page_url() -> str | None:
             path = f"/v1/registrations/{link}/online-payments"
@@ -163,7 +165,7 @@ class Shop:
         return [(await self.registration(link))["status"] for link in links]
 
     async def paid_minor(self, links: Sequence[str]) -> int:
-        """What these registrations have received and not refunded."""
+        """Return the total paid for these registrations, minus refunds."""
         return sum([(await self.registration(link))["payment"]["paid_minor"] for link in links])
 
     async def until_all(self, status: str, links: Sequence[str]) -> None:

@@ -1,4 +1,4 @@
-"""Surrounds a cluster with what buyers need: a load balancer and a payment provider, which no fault hits."""
+"""Sets up the environment (stage) of a fault rehearsal: a load balancer and a fake payment provider."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _BALANCER: Final = "load-balancer"
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """A cluster that is ready for rehearsals. `url` is the load balancer's, and `key` the organizer's."""
+    """A cluster that is ready for rehearsals, with its load balancer's URL and an organizer's API key."""
 
     cluster: LocalCluster
     url: str
@@ -41,7 +41,7 @@ class Stage:
 
 @asynccontextmanager
 async def staged(cluster: LocalCluster) -> AsyncIterator[Stage]:
-    """Set the stage. Registration is restarted with the stage's addresses, and afterwards without them."""
+    """Yield a `Stage`. The registration nodes are restarted to use it, and again on exit."""
     nodes = cluster.plan.of(Kind.REGISTRATION)
     async with AsyncExitStack() as stack:
         url = stack.enter_context(_load_balancer(cluster))

@@ -1,4 +1,7 @@
-"""The beacon of a simulated cluster. Its signatures are hashes, which cost nothing to check."""
+"""A fake of the public randomness beacon (drand quicknet) used in ticket draws.
+
+Its signatures are plain hashes, which are cheap to verify.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ def signature_of(round_number: int) -> str:
 
 
 class SimBeacon:
-    """Rounds appear `late_s` after quicknet's times by `clock`. Some requests get no response."""
+    """A beacon whose rounds appear `late_s` behind quicknet's schedule. Some requests time out."""
 
     def __init__(self, clock: Clock, random: Random) -> None:
         self._clock = clock

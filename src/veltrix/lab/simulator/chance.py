@@ -38,9 +38,9 @@ class Dice:
         """Return one of the items."""
         return items[int(self.random() * len(items))]
 
-    def uniform(self, least: float, most: float) -> float:
+    def uniform(self, low: float, high: float) -> float:
         """Return a number between the two limits."""
-        return least + (most - least) * self.random()
+        return low + (high - low) * self.random()
 
     def expovariate(self, rate: float) -> float:
         """Return the time until the next event, with `rate` events per unit of time on average."""
@@ -57,10 +57,10 @@ class Chance:
 
     def stream(self, name: str) -> Random:
         """Return the stream of that name, from its start."""
-        return Random(f"{self.seed}/{self._name}/{name}")  # noqa: S311 - to be repeatable is the point
+        return Random(f"{self.seed}/{self._name}/{name}")  # noqa: S311 - must be reproducible
 
     def dice(self, name: str) -> Dice:
-        """Return the same as a `Dice`, for callers that draw only a few numbers."""
+        """Return a named stream as a `Dice`, for callers that draw only a few numbers."""
         return Dice(f"{self.seed}/{self._name}/{name}")
 
     def of(self, name: str) -> Chance:

@@ -1,4 +1,6 @@
-"""A whole cluster in one process: the real services, each on its own host, over simulated engines."""
+"""A whole cluster in one process: the real services, each on a simulated host, with simulated engines (the
+log, the ledger and the other servers that they depend on).
+"""
 
 from __future__ import annotations
 
@@ -72,7 +74,7 @@ _DECODERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
 
 
 class SimClock:
-    """A host's clock: virtual time plus `wall_ms`, by which it is wrong."""
+    """A host's clock: virtual time plus a skew of `wall_ms`."""
 
     def __init__(self, loop: SimulatedLoop) -> None:
         self._loop = loop
@@ -88,7 +90,7 @@ class SimClock:
 
 
 class _ObservedLedger(EngineLedger):
-    """The ledger; also records under which term each batch was written."""
+    """A ledger that records the term under which each batch was written."""
 
     def __init__(self, committed: list[tuple[int, Term]], clock: SimClock) -> None:
         super().__init__(clock, replicated=True)
@@ -101,7 +103,7 @@ class _ObservedLedger(EngineLedger):
 
 
 class _ObservedNotices(MemoryNotices):
-    """The notices; also records which of them have ended."""
+    """A notice store that adds the ids of finished notices to the set `over`."""
 
     def __init__(self, over: set[str], clock: Clock) -> None:
         super().__init__(clock=clock)
@@ -120,7 +122,7 @@ class _ObservedNotices(MemoryNotices):
         return any(entry.status in OPEN for entry in self._live.values())
 
     def make_due_by(self, latest_ms: int) -> None:
-        """Make retries due by then at the latest, as an operator does when the mail server works again."""
+        """Make all retries due by `latest_ms`, as an operator does when the mail server works again."""
         for entry in self._live.values():
             if entry.due_ms is not None:
                 entry.due_ms = min(entry.due_ms, latest_ms)
@@ -202,9 +204,9 @@ class Cluster:
     """The organizer's mail account, in runs with quotas (`mail_provider.py`)."""
     console: ConsolePorts | None = None
     shop: Any = None
-    """Where people pay online, in runs with such events (`shop.py`)."""
+    """The payment provider and related stores, in runs with online payments (`shop.py`)."""
     invitees: dict[tuple[str, int], Invitee] = field(default_factory=dict)
-    """By event and number of their invitation, in runs with courses (`courses.py`)."""
+    """The invitees by event and invitation number, in runs with courses (`courses.py`)."""
 
     def __post_init__(self) -> None:
         loop = self.loop
@@ -249,7 +251,7 @@ class Cluster:
 
     def crash(self, host: Host) -> None:
         """End the host's process at once."""
-        assert host.process is not None, "only who lives can crash"
+        assert host.process is not None, "the host is not running"
         self.loop.crash(host.process)
         host.process = host.service = None
 
@@ -279,7 +281,7 @@ class Cluster:
             stopping = self.loop.spawn(process, service.stop())
             try:
                 await asyncio.wait([stopping], timeout=STOP_S)
-            finally:  # also when calm comes first: a service that has stopped would never do anything again
+            finally:  # also if cancelled, or the stopped service would never be restarted
                 if host.process is process:
                     self.crash(host)
                 self.ensure(host)
@@ -312,7 +314,7 @@ class Cluster:
         return RegistrationService(externals, Settings(key_block=200, keys_reserved_low=100))
 
     def externals(self, clock: Clock, entropy: Chance, replies: Replies) -> Externals:
-        """Return what the registration service of the current process works with."""
+        """Return the external dependencies of a registration service."""
         engines, shop = self.engines, self.shop
         ports = Ports(
             log=SimLog(engines),
@@ -392,7 +394,7 @@ class Cluster:
 
         With the matching content type, request and response bodies are sequences with one value on each line.
         """
-        answer: asyncio.Future[Answered | None] = self.loop.create_future()
+        future: asyncio.Future[Answered | None] = self.loop.create_future()
         process = host.process
         if process is not None and host.service is not None:
             if headers.get("content-type") == LINES:
@@ -402,21 +404,21 @@ class Cluster:
             else:
                 raw = b"" if body is None else msgspec.json.encode(body)
             self.network.send(
-                client, process, self._take, host, _scope(method, path, raw, headers), raw, answer
+                client, process, self._take, host, _scope(method, path, raw, headers), raw, future
             )
-        self.loop.unless(answer, self.loop.outside, patience_s, _settle)
-        return await answer
+        self.loop.unless(future, self.loop.outside, patience_s, _settle)
+        return await future
 
     def _take(
         self,
         host: Host,
         scope: dict[str, Any],
         raw: bytes,
-        answer: asyncio.Future[Answered | None],
+        future: asyncio.Future[Answered | None],
     ) -> None:
-        """A request has come to the host."""
+        """Start handling a request that has arrived at the host."""
         if host.service is not None and host.process is not None:
-            _ = self.loop.create_task(self._answer(host, host.service.app, scope, raw, answer))
+            _ = self.loop.create_task(self._answer(host, host.service.app, scope, raw, future))
 
     async def _answer(
         self,
@@ -424,7 +426,7 @@ class Cluster:
         app: Callable[..., Any],
         scope: dict[str, Any],
         raw: bytes,
-        answer: asyncio.Future[Answered | None],
+        future: asyncio.Future[Answered | None],
     ) -> None:
         messages = [{"type": "http.request", "body": raw, "more_body": False}]
         sent: list[dict[str, Any]] = []
@@ -433,19 +435,19 @@ class Cluster:
             if messages:
                 return messages.pop()
             await self.loop.create_future()
-            raise AssertionError("nobody ends this future")
+            raise AssertionError("this future never completes")
 
         async def send(message: dict[str, Any]) -> None:
             sent.append(message)
 
         await app(scope, receive, send)
         start, *parts = sent
-        head = dict(start["headers"])
-        said = b"".join([part.get("body", b"") for part in parts])
-        decode = _DECODERS.get(head.get(b"content-type", b""), msgspec.json.decode)
-        retry_after_s = float(head.get(b"retry-after", 0))
-        answered = Answered(start["status"], decode(said) if said else None, retry_after_s)
-        self.network.send(host.name, self.loop.outside, _settle, answer, answered)
+        headers = dict(start["headers"])
+        body = b"".join([part.get("body", b"") for part in parts])
+        decode = _DECODERS.get(headers.get(b"content-type", b""), msgspec.json.decode)
+        retry_after_s = float(headers.get(b"retry-after", 0))
+        response = Answered(start["status"], decode(body) if body else None, retry_after_s)
+        self.network.send(host.name, self.loop.outside, _settle, future, response)
 
 
 def _scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[str, Any]:
@@ -469,6 +471,6 @@ def _scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[
     }
 
 
-def _settle(answer: asyncio.Future[Answered | None], value: Answered | None = None) -> None:
-    if not answer.done():
-        answer.set_result(value)
+def _settle(future: asyncio.Future[Answered | None], value: Answered | None = None) -> None:
+    if not future.done():
+        future.set_result(value)

@@ -28,7 +28,7 @@ PROMISES: Final[Sequence[list[dict[str, int]]]] = (
     [{"hours": 0, "percent": 50}],
     [{"hours": 8_000, "percent": 100}, {"hours": 0, "percent": 30}],
 )
-"""What comes back for tickets that are given back."""
+"""The refund terms that an event may have for cancelled tickets."""
 ONLINE: Final = {"online": {"minutes": 5, "waitlist_minutes": 10}}
 
 
@@ -39,22 +39,35 @@ def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str,
     )
     if online:
         payment = ONLINE
-    ticket = {"amount_minor": TICKET_MINOR if payment else 0, "currency": "EUR"}
-    addon = {"amount_minor": ADDON_MINOR if payment else 0, "currency": "EUR"}
+    ticket_price = {"amount_minor": TICKET_MINOR if payment else 0, "currency": "EUR"}
+    addon_price = {"amount_minor": ADDON_MINOR if payment else 0, "currency": "EUR"}
     rooms = [{"key": key, "capacity": random.choice([1, 5, 20])} for key in ("room", "bar")]
-    categories = [
-        *({**category, "price": ticket, "minimum_minor": 0} for category in spec["categories"]),
+    ticket_types = [
+        *({**ticket_type, "price": ticket_price, "minimum_minor": 0} for ticket_type in spec["categories"]),
         {"key": "speaker", "title": "Speaker", "pools": ["main"], "hidden": True},
-        {"key": "party", "title": "Party", "pools": ["bar"], "price": addon, "addon_to": ["std", "speaker"]},
+        {
+            "key": "party",
+            "title": "Party",
+            "pools": ["bar"],
+            "price": addon_price,
+            "addon_to": ["std", "speaker"],
+        },
         *(
-            {"key": key, "title": key, "pools": ["room"], "price": addon, "addon_to": [], "group": "morning"}
+            {
+                "key": key,
+                "title": key,
+                "pools": ["room"],
+                "price": addon_price,
+                "addon_to": [],
+                "group": "morning",
+            }
             for key in WORKSHOPS
         ),
     ]
-    made = {
+    event = {
         **spec,
         "pools": [*spec["pools"], *rooms],
-        "categories": categories,
+        "categories": ticket_types,
         "access_codes": [
             {"code": "speakers", "uses": SPEAKERS, "categories": ["speaker"]},
             {"code": "friends", "uses": 5, "discount": {"percent": 50}},
@@ -66,67 +79,67 @@ def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str,
         ],
     }
     if payment is not None:
-        made["payment"] = payment
-        made["refund_steps"] = random.choice(PROMISES)
-        made.pop("holds", None)
-    return made
+        event["payment"] = payment
+        event["refund_steps"] = random.choice(PROMISES)
+        event.pop("holds", None)
+    return event
 
 
 def choose_addons(random: Dice, body: dict[str, Any]) -> None:
     """Let the people of a registration choose add-ons and prices, and perhaps enter a code."""
-    for seat in body["seats"]:
+    for ticket in body["seats"]:
         if random.random() < 0.2:
-            seat["price_minor"] = random.choice([0, TICKET_MINOR * 2])
+            ticket["price_minor"] = random.choice([0, TICKET_MINOR * 2])
         if random.random() < 0.5:
-            seat["addons"] = [random.choice(ADDONS)]
+            ticket["addons"] = [random.choice(ADDONS)]
     if random.random() < 0.2:
         body["access_code"] = random.choice(CODES)
         body["seats"][0]["category"] = random.choice(["std", "speaker"])
 
 
 class Attendees:
-    """People with tickets who choose add-ons, pay, and pass their ticket on, and organizers who record that.
+    """Simulated attendees who choose add-ons, pay, cancel and transfer tickets.
 
-    `headers` carry the organizer's key; `made` has the latest requests that created a registration.
+    `headers` carry the organizer's key; `recent` has the latest requests that created a registration.
     """
 
-    def __init__(self, cluster: Cluster, headers: dict[str, str], made: Sequence[Exchange]) -> None:
+    def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = made
+        self._made = recent
         self._numbers = 0
 
     async def visit(self, random: Dice) -> None:
-        """Do one of these things with a recent registration."""
+        """Perform one random action on a recent registration."""
         if not self._made:
             return
-        made, drawn = random.choice(self._made).answer, random.random()
-        link, registration = made["link"], made["registration"]
-        seats = registration["seats"]
-        tickets = [seat for seat in seats if "addon_to" not in seat]
-        if drawn < 0.4:
+        response, roll = random.choice(self._made).answer, random.random()
+        link, registration = response["link"], response["registration"]
+        items = registration["seats"]
+        tickets = [item for item in items if "addon_to" not in item]
+        if roll < 0.4:
             await self._pay(random, registration)
-        elif drawn < 0.6:
+        elif roll < 0.6:
             chosen = {"seat": random.choice(tickets)["number"], "category": random.choice(ADDONS)}
             await self._ask(random, f"/v1/registrations/{link}/addons", chosen)
-        elif drawn < 0.75 and len(seats) > 1:
+        elif roll < 0.75 and len(items) > 1:
             await self._ask(
-                random, f"/v1/registrations/{link}/cancel", {"seat": random.choice(seats)["number"]}
+                random, f"/v1/registrations/{link}/cancel", {"seat": random.choice(items)["number"]}
             )
         else:
             await self._pass_on(random, link, random.choice(tickets)["number"])
 
     async def _pay(self, random: Dice, registration: dict[str, Any]) -> None:
-        """Record money for a registration: mostly its price, sometimes a part or a little too little."""
-        price_minor = sum(seat["price"]["amount_minor"] for seat in registration["seats"])
+        """Record a payment for a registration: usually its price, sometimes 50% or 95% of it."""
+        price_minor = sum(ticket["price"]["amount_minor"] for ticket in registration["seats"])
         if price_minor:
             part_minor = random.choice([price_minor // 2, price_minor * 95 // 100])
             body = {"amount_minor": random.choice([price_minor, price_minor, part_minor])}
             await self._ask(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
 
-    async def _pass_on(self, random: Dice, link: str, seat: int) -> None:
+    async def _pass_on(self, random: Dice, link: str, ticket_number: int) -> None:
         """Offer a ticket to a friend, who accepts it."""
-        offered = await self._ask(random, f"/v1/registrations/{link}/offers", {"seat": seat})
+        offered = await self._ask(random, f"/v1/registrations/{link}/offers", {"seat": ticket_number})
         if offered is not None:
             name = f"friend{self._numbers}"
             contact = {"name": name, "email": f"{name}@example.org"}

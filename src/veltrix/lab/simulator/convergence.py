@@ -14,26 +14,26 @@ LOOK_S: Final = 0.25
 
 
 def hasten_notices(cluster: Cluster) -> None:
-    """Do as an operator would: after five tries in vain the next one is an hour away."""
+    """Bring mail retries forward, as an operator would: after five failures, the backoff is an hour."""
     notices: Any = cluster.engines.notices
     notices.make_due_by(cluster.clock.now_ms() + round(CONVERGED_S / 2 * 1000))
 
 
 async def await_convergence(cluster: Cluster) -> list[str]:
-    """Wait until all work is done, also the next day's checks. Returns a complaint if that takes too long."""
-    left = await _await_work(cluster)
-    if not left and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
-        left = await _await_work(cluster)
-    return [f"not converged {CONVERGED_S:.0f} simulated seconds after calm: {left}"] if left else []
+    """Wait until all work is done, including the next day's checks. Return a violation on timeout."""
+    pending = await _await_work(cluster)
+    if not pending and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
+        pending = await _await_work(cluster)
+    return [f"not converged {CONVERGED_S:.0f} simulated seconds after calm: {pending}"] if pending else []
 
 
 async def _await_work(cluster: Cluster) -> str:
-    """Returns the work that is left at the deadline, if any."""
+    """Wait until no work is pending. On timeout, return a description of what is left."""
     deadline_s = cluster.loop.time() + CONVERGED_S
     while True:
-        left = await _work_in_partitions(cluster) or await _other_work(cluster)
-        if not left or cluster.loop.time() >= deadline_s:
-            return left
+        pending = await _work_in_partitions(cluster) or await _other_work(cluster)
+        if not pending or cluster.loop.time() >= deadline_s:
+            return pending
         await asyncio.sleep(LOOK_S)
 
 

@@ -1,4 +1,4 @@
-"""The coordinator as an unreliable engine, and the port `Coordinator` as one process sees it.
+"""A simulated, unreliable coordinator (etcd in production), and its client for the `Coordinator` port.
 
 Processes queue for a resource. The first with a valid lease owns it under a new term. Notifications are best
 effort: they come late or, when a watch was compacted, never, and then the next renewal delivers them. A lease
@@ -36,7 +36,7 @@ class CoordinatorBehaviour:
 
 @dataclass(slots=True)
 class Claim:
-    """A request for one of several resources. `granted` names the one that was granted, under `term`."""
+    """A request, numbered `ticket`, for one of several resources. `granted` names the one granted."""
 
     member: str
     ticket: int
@@ -66,17 +66,17 @@ class Elections:
         self.server.on_up = self._renew_all
 
     def enter(self, claim: Claim, reply: Reply) -> None:
-        """Join the queues, once. Replies with the grant if there is one already."""
+        """Add a claim to its queues unless it is there already, and reply with its grant, if any."""
         self._renew(claim.member)
         key = claim.member, claim.ticket
-        standing = self._claims.get(key)
-        if standing is None:
-            standing = self._claims[key] = claim
+        stored = self._claims.get(key)
+        if stored is None:
+            stored = self._claims[key] = claim
             for resource in claim.resources:
                 self._lines.setdefault(resource, []).append(claim)
             for resource in claim.resources:
                 self._elect(resource, quietly=claim)
-        reply((standing.granted, standing.term), None)
+        reply((stored.granted, stored.term), None)
 
     def leave(self, member: str, ticket: int, reply: Reply) -> None:
         """Leave the queues, or release what was granted."""
@@ -88,22 +88,22 @@ class Elections:
     def renew(self, member: str, tickets: frozenset[int], newest: int, reply: Reply) -> None:
         """Extend the member's lease and reply with the state of its tickets. Tickets that the member no
         longer knows are released: it gave up waiting, and that message was lost."""
-        mine = {ticket: claim for (name, ticket), claim in self._claims.items() if name == member}
-        for ticket in sorted(mine.keys() - tickets):
+        claims = {ticket: claim for (name, ticket), claim in self._claims.items() if name == member}
+        for ticket in sorted(claims.keys() - tickets):
             if ticket <= newest:
                 self._remove(self._claims.pop((member, ticket)))
         self._renew(member)
-        standing = {
-            ticket: (claim.granted, claim.term) for ticket, claim in mine.items() if ticket in tickets
+        states = {
+            ticket: (claim.granted, claim.term) for ticket, claim in claims.items() if ticket in tickets
         }
-        reply(standing, None)
+        reply(states, None)
 
     def hand_over(self, resource: str) -> bool:
         """Ask the owner to release the resource gracefully, as when partitions are rebalanced."""
-        line = self._lines.get(resource)
-        if not line or line[0].granted != resource:
+        queue = self._lines.get(resource)
+        if not queue or queue[0].granted != resource:
             return False
-        self._tell(line[0], "")
+        self._tell(queue[0], "")
         return True
 
     def _renew(self, member: str) -> None:
@@ -118,7 +118,7 @@ class Elections:
             self._leases[member] = self.network.loop.time() + LEASE_TTL_S
 
     def _sweep(self) -> None:
-        """Expire leases. That needs a quorum too."""
+        """Expire overdue leases, if the coordinator has a quorum."""
         now_s = self.network.loop.time()
         if self.server.up:
             for member in [name for name, ends_s in self._leases.items() if ends_s <= now_s]:
@@ -140,10 +140,10 @@ class Elections:
             self._elect(resource)
 
     def _elect(self, resource: str, quietly: Claim | None = None) -> None:
-        line = self._lines[resource]
-        if not line or line[0].granted:
+        queue = self._lines[resource]
+        if not queue or queue[0].granted:
             return
-        claim = line[0]
+        claim = queue[0]
         self.revision += 1
         claim.granted, claim.term = resource, Term(self.epoch, self.revision)
         for other in claim.resources:
@@ -211,8 +211,8 @@ class SimCoordinator:
     async def release(self, grant: Grant) -> None:
         """Release a grant. If the message is lost, the next renewal repeats it, or the lease expires."""
         grant.lost.set()
-        for ticket, mine in list(self._grants.items()):
-            if mine is grant:
+        for ticket, held in list(self._grants.items()):
+            if held is grant:
                 del self._grants[ticket]
                 try:
                     await self._ask(self._elections.leave, self._member, ticket)
@@ -261,7 +261,7 @@ class SimCoordinator:
         ).add_done_callback(_heard)
 
     def _told(self, ticket: int, resource: str, term: Term) -> None:
-        """Handle a notification: granted, or (without a resource) no longer ours and not queued."""
+        """Handle a grant, or, if `resource` is empty, the loss of a grant or of a place in the queue."""
         waiting = self._waiting.get(ticket)
         if waiting is not None and not waiting.done():
             waiting.set_result((resource, term))
@@ -276,12 +276,12 @@ class SimCoordinator:
             if not tickets:
                 continue
             try:
-                standing = await self._ask(self._elections.renew, self._member, tickets, self._newest)
+                states = await self._ask(self._elections.renew, self._member, tickets, self._newest)
             except (Unavailable, OutcomeUnknown):
                 continue
             for ticket in tickets:
-                resource, term = standing.get(ticket, ("", NO_TERM))
-                if resource or ticket not in standing:
+                resource, term = states.get(ticket, ("", NO_TERM))
+                if resource or ticket not in states:
                     self._told(ticket, resource, term)
 
     async def _ask(self, handle: Callable[..., None], *args: Any) -> Any:
@@ -292,12 +292,12 @@ class SimCoordinator:
             raise Unavailable("the coordinator is closed")
 
 
-def _heard(done: asyncio.Future[Any]) -> None:
-    """Consume the result, whatever it is."""
-    if not done.cancelled():
-        done.exception()
+def _heard(future: asyncio.Future[Any]) -> None:
+    """Retrieve a future's exception, so that asyncio does not log it."""
+    if not future.cancelled():
+        future.exception()
 
 
 def _copy(claim: Claim) -> Claim:
-    """Return the claim as it is sent: the engine changes its own copy."""
+    """Copy a claim for sending, because the server mutates the one that it receives."""
     return Claim(claim.member, claim.ticket, claim.process, claim.tell, claim.resources)

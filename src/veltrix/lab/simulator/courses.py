@@ -1,5 +1,6 @@
-"""Courses in a simulated cluster: events with days, approval, invitations, a link to join and a limit on
-unpaid seats, and the people and organizers who use these."""
+"""The simulator's workload for courses: multi-day events with approvals, invitations, a join link and a
+limit on unpaid tickets.
+"""
 
 from __future__ import annotations
 
@@ -34,13 +35,13 @@ _ARRANGEMENTS: Final[Sequence[dict[str, Any]]] = (
 
 
 def _times(minute: int) -> dict[str, str]:
-    """A day that lasts one minute, so many minutes after the simulation began."""
+    """Return the times of a one-minute course day that starts `minute` minutes into the simulation."""
     starts, ends = (datetime.fromtimestamp(BEGAN_MS // 1000 + 60 * at, UTC) for at in (minute, minute + 1))
     return {"starts_at": f"{starts:%Y-%m-%dT%H:%M}", "ends_at": f"{ends:%Y-%m-%dT%H:%M}"}
 
 
 def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
-    """At this minute, the first day is an hour away, or it ends."""
+    """Return a random course whose first day ends at `minute`, or starts an hour after it."""
     first = random.choice([minute + 60, minute - 1])
     later = [minute + (50 if first < minute else 100), *(minute + 600 * day for day in range(2, DAYS))]
     admission = random.choice(["anybody", "approval", "approval of dining", "invitation"])
@@ -78,13 +79,15 @@ def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
 
 
 class Courses:
-    """`headers` carry the organizer's key. `made` has the latest requests that created a registration: the
-    other clients pay for these, and change, transfer and scan them."""
+    """Simulates the participants and the organizer of courses.
 
-    def __init__(self, cluster: Cluster, headers: dict[str, str], made: Sequence[Exchange]) -> None:
+    `headers` carry the organizer's key. `recent` has the latest requests that created a registration.
+    """
+
+    def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = made
+        self._made = recent
         self._numbers = count(1)
         self._events: list[str] = []
 
@@ -115,21 +118,21 @@ class Courses:
         await store.add(entry.event, 1, invitations, "")
 
     async def visit(self, random: Dice) -> None:
-        """Be a stranger, an invited person or the organizer."""
-        event, drawn = random.choice(self._events), random.random()
-        if drawn < 0.4:
+        """Perform one random action as a member of the public, an invitee or the organizer."""
+        event, roll = random.choice(self._events), random.random()
+        if roll < 0.4:
             mailbox, orders = random.randrange(MAILBOXES), range(random.choice([1, 1, 3]))
             emails = [f"pupil{mailbox}+{next(self._numbers)}@example.org" for _ in orders]
             choices = self._payment(random)
             await asyncio.gather(*(self._register(random, event, email, choices) for email in emails))
-        elif drawn < 0.57:
+        elif roll < 0.57:
             await self._answer_invitation(random, event)
-        elif drawn < 0.67:
+        elif roll < 0.67:
             email = f"guest{next(self._numbers)}@example.org"
             await self._register(random, event, email, random.choice(_ARRANGEMENTS), self._headers)
-        elif drawn < 0.88:
+        elif roll < 0.88:
             await self._answer_application(random)
-        elif drawn < 0.9:
+        elif roll < 0.9:
             body = {"action": random.choice(["approve", "decline"]), "at_once": True}
             await self._ask(random, f"/v1/events/{event}/actions", body, self._headers)
         else:
@@ -146,21 +149,21 @@ class Courses:
         choices: dict[str, Any],
         headers: dict[str, str] | None = None,
     ) -> None:
-        seats = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
-        body = {"contact": {"name": "Paula", "email": email}, "seats": seats, **choices}
-        made = await self._ask(random, f"/v1/events/{event}/registrations", body, headers)
-        if made is not None and choices.get("payment") == "transfer":
-            await self._pay(random, made["registration"])
+        tickets = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        body = {"contact": {"name": "Paula", "email": email}, "seats": tickets, **choices}
+        response = await self._ask(random, f"/v1/events/{event}/registrations", body, headers)
+        if response is not None and choices.get("payment") == "transfer":
+            await self._pay(random, response["registration"])
 
     async def _pay(self, random: Dice, registration: dict[str, Any]) -> None:
         """Record a bank transfer, which may come after the hold has ended."""
         await asyncio.sleep(random.uniform(0, TRANSFER_S))
-        if price_minor := sum(seat["price"]["amount_minor"] for seat in registration["seats"]):
+        if price_minor := sum(ticket["price"]["amount_minor"] for ticket in registration["seats"]):
             body = {"amount_minor": price_minor, "source": "transfer"}
             await self._ask(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
 
     async def _answer_invitation(self, random: Dice, event: str) -> None:
-        """Say no, or yes in one or two tabs. Some use the link of somebody else."""
+        """Decline an invitation, or accept it once or twice concurrently, sometimes as the wrong person."""
         number = 1 + random.randrange(INVITATIONS)
         link = self._cluster.signer.invitation(event, number, self._cluster.invitees[event, number].person)
         if random.random() < 0.2:
@@ -172,24 +175,26 @@ class Courses:
         await asyncio.gather(*(self._register(random, event, email, choices) for _ in tabs))
 
     async def _answer_application(self, random: Dice) -> None:
-        """Two organizers may answer at once, or the applicant withdraws meanwhile."""
+        """Approve or decline an application, sometimes twice at once or while the applicant withdraws."""
         applications = [
-            made.answer for made in self._made if made.answer["registration"]["status"] == "applied"
+            exchange.answer
+            for exchange in self._made
+            if exchange.answer["registration"]["status"] == "applied"
         ]
         if not applications:
             return
-        made = random.choice(applications)
-        path = f"/v1/registrations/{made['registration']['id']}"
+        application = random.choice(applications)
+        path = f"/v1/registrations/{application['registration']['id']}"
         requests = [
             self._ask(random, f"{path}/{random.choice(['approve', 'approve', 'decline'])}", {}, self._headers)
             for _ in range(random.choice([1, 1, 2]))
         ]
         if random.random() < 0.1:
-            requests.append(self._ask(random, f"/v1/registrations/{made['link']}/cancel", {}))
+            requests.append(self._ask(random, f"/v1/registrations/{application['link']}/cancel", {}))
         await asyncio.gather(*requests)
 
     async def _change_day(self, random: Dice, event: str) -> None:
-        """Move a day, or cancel it, perhaps in two tabs. The last day stays, and so the event goes on."""
+        """Move or cancel a day, sometimes twice at once. The last day is spared, so the event continues."""
         path = f"/v1/events/{event}/days/day-{1 + random.randrange(DAYS - 1)}"
         if random.random() < 0.5:
             await self._ask(random, f"{path}/move", _times(random.choice([30, 62, 300])), self._headers)

@@ -1,4 +1,6 @@
-"""Draws in a simulated cluster: the people who enter them, their organizer, and a beacon that may fail."""
+"""The simulator's workload for draws (ticket lotteries): entrants, their organizer, and a randomness
+beacon that may fail.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +19,16 @@ from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
 
 EARLY_ENTRANTS: Final = (0, 10, 20, 30)
 EARLY_CLOSING_S: Final = 8
-"""After publishing begins. The round of a draw that closes then appears soon after the faults begin."""
+"""When the first draw closes, counted from publishing.
+
+Its beacon round appears soon after the faults begin.
+"""
 FAULTS_BEGIN_S: Final = EARLY_CLOSING_S + ROUND_DELAY_MS // 1000 - 1
 LATE_CONFIRMATION_S: Final = 6.0
 DOWNLOAD_ROUNDS: Final = 10
-"""Reads can still fail at the end of a run."""
+"""The number of download attempts, since reads can still fail at the end of a run."""
 INTERVENTIONS: Final = 30
-"""For each draw, before the faults begin. More follow during them."""
+"""The number of organizer requests per draw before the faults begin."""
 
 
 def _pools(random: Dice) -> list[dict[str, Any]]:
@@ -58,9 +63,12 @@ def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> d
 
 
 def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tuple[str, str, Any]]:
-    """What an organizer can ask about an event or one of its registrations: method, path and body."""
+    """Return the (method, path, body) of the requests that an organizer could make during a draw."""
     path, order = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
-    seat, ticket = {"seat": entry["seats"][0]["number"]}, {"category": random.choice(CATEGORIES)}
+    ticket_number, ticket_type = (
+        {"seat": entry["seats"][0]["number"]},
+        {"category": random.choice(CATEGORIES)},
+    )
     friend = {"contact": {"name": "Flo", "email": f"friend{number}@example.org"}}
     status = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
     without_body = (
@@ -78,15 +86,15 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
         ("PATCH", path, {"waitlist": {"mode": random.choice(["strict", "skip"])}}),
         ("POST", f"{path}/{status}", None),
         ("DELETE", path, None),
-        ("POST", f"{path}/registrations", friend | {"seats": [ticket]}),
-        ("POST", f"{path}/walk-ins", ticket | {"scan_id": f"walk-in-{number}"}),
+        ("POST", f"{path}/registrations", friend | {"seats": [ticket_type]}),
+        ("POST", f"{path}/walk-ins", ticket_type | {"scan_id": f"walk-in-{number}"}),
         ("PATCH", order, friend),
         ("PATCH", order, {"contact": {"name": "Flo"}}),
         ("POST", f"{order}/transfer", friend),
-        ("POST", f"{order}/move", seat | ticket),
-        ("POST", f"{order}/addons", seat | ticket),
-        ("POST", f"{order}/seats", ticket),
-        ("POST", f"{order}/cancel", seat),
+        ("POST", f"{order}/move", ticket_number | ticket_type),
+        ("POST", f"{order}/addons", ticket_number | ticket_type),
+        ("POST", f"{order}/seats", ticket_type),
+        ("POST", f"{order}/cancel", ticket_number),
         ("POST", f"{order}/extend", {"ttl_s": 600}),
         ("POST", f"{order}/payments", {"amount_minor": TICKET_MINOR}),
         *(("POST", f"{order}/{action}", {}) for action in without_body),
@@ -94,7 +102,7 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
 
 
 async def download(cluster: Cluster, event: str, file: str) -> str:
-    """A published file of a draw; empty if it is not served."""
+    """Download a published file of a draw. Return "" if it is not served."""
     random, path = cluster.chance.dice(f"{file} of {event}"), f"/v1/events/{event}/draw/{file}"
     for _ in range(DOWNLOAD_ROUNDS):
         if content := await ask_until_answered(cluster, random, BUYER, "GET", path, None, {}):
@@ -103,7 +111,7 @@ async def download(cluster: Cluster, event: str, file: str) -> str:
 
 
 class Draws:
-    """`headers` carry the organizer's key."""
+    """Simulates the entrants and the organizer of two draws. `headers` carry the organizer's key."""
 
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster
@@ -144,62 +152,62 @@ class Draws:
         return rfc3339(round(self._cluster.clock.now_ms() / 1000 + seconds) * 1000)
 
     async def visit(self, random: Dice) -> None:
-        """Be an entrant, somebody who checks the draw, or the organizer."""
-        event, drawn = random.choice(list(self._entries)), random.random()
+        """Perform one random action as an entrant, a reader of the published draw, or the organizer."""
+        event, roll = random.choice(list(self._entries)), random.random()
         path, entries = f"/v1/events/{event}", self._entries[event]
         if random.random() < 0.2:
             await self._intervene(random, event)
             return
-        if drawn < 0.5 or not entries:
+        if roll < 0.5 or not entries:
             await self._enter(random, event, random.choice([0, 0, LATE_CONFIRMATION_S]))
             return
-        email, made = random.choice(entries)
-        if drawn < 0.62:
-            await self._confirm(random, made)
-        elif drawn < 0.74:
-            await self._ask(random, "POST", f"/v1/registrations/{made['link']}/cancel", {})
-        elif drawn < 0.79:
+        email, response = random.choice(entries)
+        if roll < 0.62:
+            await self._confirm(random, response)
+        elif roll < 0.74:
+            await self._ask(random, "POST", f"/v1/registrations/{response['link']}/cancel", {})
+        elif roll < 0.79:
             await self._ask(random, "POST", f"{path}/erasures", {"email": email}, self._headers)
-        elif drawn < 0.87:
+        elif roll < 0.87:
             await self._ask(random, "POST", f"{path}/draw/give-up-beacon", None, self._headers)
-        elif drawn < 0.88:
+        elif roll < 0.88:
             await self._ask(random, "PATCH", path, {"draw": {"closes_at": self._in(4)}}, self._headers)
         else:
             published = random.choice([f"{path}/draw", f"{path}/draw/entries"])
             await ask_until_answered(self._cluster, random, BUYER, "GET", published, None, {})
 
     async def _intervene(self, random: Dice, event: str, delay_s: float = 0.0) -> None:
-        """Added guests can be the next target, which frees their seats again."""
+        """Send a random organizer request. Guests that it adds can be targets of later requests."""
         await asyncio.sleep(delay_s)
         if entries := self._entries[event]:
             entry = random.choice(entries)[1]["registration"]
             method, path, body = random.choice(_interventions(random, event, entry, next(self._numbers)))
-            made = await self._ask(random, method, path, body, self._headers)
-            if made is not None and path.endswith("/registrations"):
-                entries.append((body["contact"]["email"], made))
+            response = await self._ask(random, method, path, body, self._headers)
+            if response is not None and path.endswith("/registrations"):
+                entries.append((body["contact"]["email"], response))
 
     async def _enter(self, random: Dice, event: str, delay_s: float = 0.0) -> None:
-        """Some use a mailbox again, and some never confirm or do so in two tabs."""
+        """Enter a draw, sometimes reusing a mailbox, and confirm the entry zero to two times."""
         number = next(self._numbers)
         mailbox = f"fan{number}" if random.random() < 0.8 else f"twin{random.randrange(2)}+{number}"
         email = f"{mailbox}@example.org"
-        seats = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
-        body = {"contact": {"name": "Fay", "email": email}, "seats": seats}
-        made = await self._ask(random, "POST", f"/v1/events/{event}/registrations", body)
-        if made is None:
+        tickets = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        body = {"contact": {"name": "Fay", "email": email}, "seats": tickets}
+        response = await self._ask(random, "POST", f"/v1/events/{event}/registrations", body)
+        if response is None:
             return
-        self._entries[event].append((email, made))
-        if made["registration"]["status"] == "unverified":
+        self._entries[event].append((email, response))
+        if response["registration"]["status"] == "unverified":
             await asyncio.sleep(random.uniform(0, delay_s))
             tabs = range(random.choice([0, 1, 1, 1, 1, 2]))
-            await asyncio.gather(*(self._confirm(random, made) for _ in tabs))
+            await asyncio.gather(*(self._confirm(random, response) for _ in tabs))
 
-    async def _confirm(self, random: Dice, made: Any) -> None:
-        """The code is computed, so that nobody has to wait for a mail."""
-        stored = await self._cluster.engines.ledger.registration(made["registration"]["id"])
+    async def _confirm(self, random: Dice, response: Any) -> None:
+        """Confirm an entry, computing the mail code instead of waiting for the mail."""
+        stored = await self._cluster.engines.ledger.registration(response["registration"]["id"])
         if stored is not None:
             body = {"mail_code": self._cluster.signer.mail_code(stored.id, stored.holder, stored.person)}
-            await self._ask(random, "POST", f"/v1/registrations/{made['link']}/confirm", body)
+            await self._ask(random, "POST", f"/v1/registrations/{response['link']}/confirm", body)
 
     async def _ask(
         self, random: Dice, method: str, path: str, body: Any, headers: dict[str, str] | None = None

@@ -93,19 +93,19 @@ class SimLog:
         """Append a record. Without an answer the outcome is unknown."""
         self._check_open()
         self._network.attempts[_described(record)] += 1
-        asked = self._network.begin(self._server, self._engine.take, partition, record, writes=True)
-        self._appending.add(asked)
+        call = self._network.begin(self._server, self._engine.take, partition, record, writes=True)
+        self._appending.add(call)
         try:
-            appended: Appended = await asked
+            appended: Appended = await call
             return appended
         finally:
-            self._appending.discard(asked)
-            del asked  # an error that it has holds on to this frame
+            self._appending.discard(call)
+            del call  # break the reference cycle through the exception's traceback
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return records below the high watermark; wait at the log for the first one."""
         self._check_open()
-        asked = self._network.begin(
+        call = self._network.begin(
             self._server,
             self._engine.fetch,
             partition,
@@ -115,28 +115,28 @@ class SimLog:
             writes=False,
             patience_s=wait_s + PATIENCE_S,
         )
-        self._reading.add(asked)
+        self._reading.add(call)
         try:
-            found: list[LogRecord] = await asked
-            return found
+            result: list[LogRecord] = await call
+            return result
         finally:
-            self._reading.discard(asked)
-            del asked
+            self._reading.discard(call)
+            del call
 
     async def bounds(self, partition: int) -> tuple[int, int]:
         """Return (first, next) of the visible records."""
         self._check_open()
-        found: tuple[int, int] = await self._network.begin(
+        result: tuple[int, int] = await self._network.begin(
             self._server, self._engine.ends, partition, writes=False
         )
-        return found
+        return result
 
     async def close(self) -> None:
         """Finish pending appends and end pending reads."""
         self._closed = True
-        for asked in list(self._reading):
-            if not asked.done():
-                asked.set_exception(Unavailable("the log was closed"))
+        for call in list(self._reading):
+            if not call.done():
+                call.set_exception(Unavailable("the log was closed"))
         if self._appending:
             await asyncio.wait(self._appending)
 
@@ -243,7 +243,7 @@ class SimLedger:
         return await self._read(lambda ledger: ledger.event_ids(organizer))
 
     async def organizers(self, limit: int) -> list[str]:
-        """Return those that have events."""
+        """Return the organizers that have events."""
         return await self._read(lambda ledger: ledger.organizers(limit))
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
@@ -297,7 +297,7 @@ class SimLedger:
         """Refuse further requests from this process."""
         self._closed = True
 
-    # -- the audit reads the engine itself -------------------------------------------------------
+    # Used by the audit
 
     def rows(self) -> Any:
         """Return the whole ledger as rows."""
@@ -307,7 +307,7 @@ class SimLedger:
         """Return what was quarantined."""
         return await self._fresh(lambda: self._ledger.quarantined(partition))
 
-    # -- ways to ask -----------------------------------------------------------------------------
+    # Request helpers
 
     async def _read(self, effect: Callable[[MemoryLedger], Coroutine[Any, Any, T]]) -> T:
         """Read from any copy that may answer this process."""
@@ -315,13 +315,13 @@ class SimLedger:
         ledger = self._ledger
 
         async def read() -> tuple[T, int]:
-            answering = ledger.readable(self._seen)
-            version = ledger.version if answering is ledger else ledger.applied
-            return await effect(answering), version
+            replica = ledger.readable(self._seen)
+            version = ledger.version if replica is ledger else ledger.applied
+            return await effect(replica), version
 
-        found, version = await self._network.ask(self._server, read, writes=False)
+        result, version = await self._network.ask(self._server, read, writes=False)
         self._seen = max(self._seen, version)
-        return found
+        return result
 
     async def _fresh(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
         self._check_open()
@@ -354,11 +354,11 @@ class SimLedger:
         async def write() -> tuple[T, int]:
             return await effect(), ledger.version
 
-        found, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
+        result, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
         if reset:
             raise OutcomeUnknown("the connection was reset while it was being committed")
         self._seen = max(self._seen, version)
-        return found
+        return result
 
     def _check_open(self) -> None:
         if self._closed:
@@ -423,10 +423,10 @@ class SimNotices(_Store):
         self, now_ms: int, limit: int, lease_ms: int, shares: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
         """Claim due notices."""
-        asked_s, host = self._network.loop.time(), self._network.loop.process().host
+        requested_s, host = self._network.loop.time(), self._network.loop.process().host
         claimed: list[Claimed] = await self._call("claim", now_ms, limit, lease_ms, shares)
-        for each in claimed:
-            ends_s = asked_s + lease_ms / 1000
-            self._claims[host, each.notice.id] = asked_s, ends_s
-            self._leases[each.notice.id] = each.fence, ends_s
+        for claim in claimed:
+            ends_s = requested_s + lease_ms / 1000
+            self._claims[host, claim.notice.id] = requested_s, ends_s
+            self._leases[claim.notice.id] = claim.fence, ends_s
         return claimed

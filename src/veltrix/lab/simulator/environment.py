@@ -1,5 +1,7 @@
-"""What a run replaces in its process: the operating system's clocks and randomness, the rules, some limits,
-and the hooks of `buggify`."""
+"""Patches the process for a simulation: clocks, randomness, rules versions, limits and `buggify` hooks.
+
+A `buggify` site is a place in the product code where a simulation can force a rare path.
+"""
 
 from __future__ import annotations
 
@@ -32,22 +34,25 @@ CHANCES: Final = (
 _MAY_LOOK: Final = frozenset({"logging"})
 
 
-def _guard(what: str, real: Callable[..., Any]) -> Callable[..., Any]:
-    simulating = threading.get_ident()
+def _guard(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
+    simulation_thread = threading.get_ident()
 
     def forbidden(*args: Any, **options: Any) -> Any:
-        if threading.get_ident() != simulating or sys._getframe(1).f_globals.get("__name__") in _MAY_LOOK:
+        if (
+            threading.get_ident() != simulation_thread
+            or sys._getframe(1).f_globals.get("__name__") in _MAY_LOOK
+        ):
             return real(*args, **options)
-        raise Forbidden(f"{what} in a simulation: time and chance enter through ports")
+        raise Forbidden(f"{name} in a simulation: time and chance enter through ports")
 
     return forbidden
 
 
 def _unseeded(real: Callable[..., None]) -> Callable[..., None]:
-    simulating = threading.get_ident()
+    simulation_thread = threading.get_ident()
 
     def seed(self: random.Random, a: Any = None, *args: Any, **options: Any) -> None:
-        if a is None and threading.get_ident() == simulating:
+        if a is None and threading.get_ident() == simulation_thread:
             raise Forbidden("random.Random without a seed in a simulation")
         real(self, a, *args, **options)
 
@@ -56,20 +61,20 @@ def _unseeded(real: Callable[..., None]) -> Callable[..., None]:
 
 def _replacements() -> list[tuple[Any, str, Any]]:
     """Return what is replaced: (owner, name, replacement)."""
-    found: list[tuple[Any, str, Any]] = [
+    patches: list[tuple[Any, str, Any]] = [
         (time, name, _guard(f"time.{name}", getattr(time, name))) for name in CLOCKS
     ]
-    found += [(random, name, _guard(f"random.{name}", getattr(random, name))) for name in CHANCES]
+    patches += [(random, name, _guard(f"random.{name}", getattr(random, name))) for name in CHANCES]
     urandom = _guard("os.urandom", os.urandom)
-    found += [(os, "urandom", urandom), (random, "_urandom", urandom)]
-    found.append((random.Random, "seed", _unseeded(random.Random.seed)))
+    patches += [(os, "urandom", urandom), (random, "_urandom", urandom)]
+    patches.append((random.Random, "seed", _unseeded(random.Random.seed)))
     for owner, name in (
         (threading.Thread, "start"),
         (socket.socket, "__init__"),
         (subprocess.Popen, "__init__"),
     ):
-        found.append((owner, name, _guard(f"{owner.__name__}.{name}", getattr(owner, name))))
-    return found
+        patches.append((owner, name, _guard(f"{owner.__name__}.{name}", getattr(owner, name))))
+    return patches
 
 
 @contextmanager
@@ -79,12 +84,12 @@ def uncollected() -> Generator[None]:
     Around a whole run this also saves time, since the run's objects are collected once, when none is in use
     any more.
     """
-    collecting = gc.isenabled()
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        if collecting:
+        if was_enabled:
             gc.enable()
 
 
@@ -95,14 +100,14 @@ def guarded() -> Generator[None]:
     They would make a run impossible to repeat. Python's own logging may read the clock, since nobody uses
     that time. Other threads of this process, such as a progress bar's, are not affected.
     """
-    standing = [(owner, name, getattr(owner, name)) for owner, name, _ in _replacements()]
+    originals = [(owner, name, getattr(owner, name)) for owner, name, _ in _replacements()]
     for owner, name, guard in _replacements():
         setattr(owner, name, guard)
     try:
         with uncollected():
             yield
     finally:
-        for owner, name, real in standing:
+        for owner, name, real in originals:
             setattr(owner, name, real)
 
 
@@ -167,25 +172,25 @@ TIGHT_IN_DRAWS: Final[dict[str, tuple[float, ...]]] = {
 
 def draw_bounds(random: Random) -> dict[str, float]:
     """Choose a random half of the limits, and a low value for each."""
-    return {name: random.choice(tight) for name, tight in TIGHT.items() if random.random() < 0.5}
+    return {name: random.choice(values) for name, values in TIGHT.items() if random.random() < 0.5}
 
 
 @contextmanager
 def bounded(bounds: Mapping[str, float]) -> Generator[None]:
     """Set limits of all rules versions for a whole run, including its audit: decisions depend on them."""
     modules = dict.fromkeys(rules.limits for rules in _ALL_RULES)
-    real = [
+    originals = [
         (module, name, getattr(module, name))
         for module in modules
         for name in bounds
         if hasattr(module, name)
     ]
     try:
-        for module, name, _ in real:
+        for module, name, _ in originals:
             setattr(module, name, bounds[name])
         yield
     finally:
-        for module, name, bound in real:
+        for module, name, bound in originals:
             setattr(module, name, bound)
 
 
@@ -193,9 +198,10 @@ SHARES: Final = (0.01, 0.05, 0.25)
 
 
 class Buggify:
-    """Answers `buggify` and `sometimes` during a run.
+    """Implements the hooks `buggify` and `sometimes` during a run.
 
-    Half of the sites are active, each with its own probability, unless `calm`. `only` restricts them further.
+    A random half of the sites is active, each with its own probability. `only` restricts the sites further,
+    and `calm` disables them all.
     """
 
     def __init__(self, random: Random, only: Collection[str] | None = None) -> None:

@@ -51,7 +51,7 @@ def script() -> Script:
 
 
 class Errands:
-    """`headers` carry a key with all scopes. A step that is refused or not answered ends its errand."""
+    """Runs errands until a step is refused or unanswered. `headers` carry a key with all scopes."""
 
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster
@@ -67,7 +67,7 @@ class Errands:
         await self.play(random, random.choice(list(script().errands)))
 
     async def play(self, random: Dice, name: str) -> Step | None:
-        """Returns the step at which the errand ended early, if any."""
+        """Run the named errand, and return the step at which it ended early, if any."""
         values = script().values | {"n": next(self._numbers)}
         for step in script().steps(name):
             for _ in range(_POLLS):
@@ -83,11 +83,11 @@ class Errands:
                 return step
             for action, argument in self._resolve(step.at_provider, values).items():
                 getattr(self._cluster.shop.provider, action)(argument)
-            for path, most in step.at_most.items():
+            for path, limit in step.at_most.items():
                 value = self._look_up(f"response.{path}", values)
-                if (number := len(value) if isinstance(value, list) else value) > most:
+                if (number := len(value) if isinstance(value, list) else value) > limit:
                     self._cluster.defects.append(
-                        f"errand {name} took effect twice: {path} is {number}, not {most}"
+                        f"errand {name} took effect twice: {path} is {number}, not {limit}"
                     )
         return None
 

@@ -19,7 +19,7 @@ NO_KEY: Final = "no key, request"
 BUYER: Final = "buyer"
 """The client that pays online. It gives up after a few tries."""
 ERRAND_KEY: Final = "errand-"
-"""How the keys of errands begin. Other clients leave their registrations alone."""
+"""The prefix of errands' idempotency keys. Other clients leave their registrations alone."""
 _TURNED_AWAY: Final = ("overloaded", "event_busy")
 LATELY: Final = 60
 """How many recent registrations are remembered for clients that need one."""
@@ -64,7 +64,7 @@ class Exchange:
 
     @property
     def is_import(self) -> bool:
-        """Whether it imported a list of people."""
+        """Whether the request imported a list of people."""
         return isinstance(self.body, list)
 
     @property
@@ -80,15 +80,14 @@ class Exchange:
 
 
 class Recorder:
-    """Wraps a cluster's `request` and records what passes. `made` has the latest requests that created a
-    registration."""
+    """Wraps a cluster's `request` method to record every exchange."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.exchanges: list[Exchange] = []
         self.made: deque[Exchange] = deque(maxlen=LATELY)
         self._cluster = cluster
         self._request = cluster.request
-        cluster.request = self._recorded  # type: ignore[method-assign]  # to stand in between is the point
+        cluster.request = self._recorded  # type: ignore[method-assign]  # intercepts all requests
 
     async def _recorded(
         self,
@@ -106,13 +105,13 @@ class Recorder:
         process = f"{host.name}.{host.starts}"
         exchange = Exchange(number, client, process, method, path, key, body, loop.time(), public)
         self.exchanges.append(exchange)
-        found = await self._request(client, host, method, path, body, headers, patience_s)
-        if found is not None:
+        response = await self._request(client, host, method, path, body, headers, patience_s)
+        if response is not None:
             exchange.heard_s = loop.time()
-            exchange.status, exchange.answer, _ = found
+            exchange.status, exchange.answer, _ = response
             if link_in(exchange) is not None and not key.startswith(ERRAND_KEY):
                 self.made.append(exchange)
-        return found
+        return response
 
 
 def row_by_row(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
@@ -121,13 +120,13 @@ def row_by_row(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
         if not exchange.is_import:
             yield exchange
             continue
-        told = {row["row"]: row for row in exchange.answer if "row" in row} if exchange.status == 200 else {}
+        rows = {row["row"]: row for row in exchange.answer if "row" in row} if exchange.status == 200 else {}
         path = exchange.path.replace("/imports", "/registrations")
         for number, body in enumerate(exchange.body, start=1):
             key = f"{exchange.key}/{number}"
             status, answer = exchange.status, exchange.answer
-            if number in told:
-                row = told[number]
+            if number in rows:
+                row = rows[number]
                 status = _STATUS.get(row["result"], 400)
                 answer = row if status != 201 else {**row, "registration": {**row, "id": row["registration"]}}
             yield replace(exchange, path=path, key=key, body=body, status=status, answer=answer)
@@ -135,13 +134,13 @@ def row_by_row(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
 
 def link_in(exchange: Exchange) -> str | None:
     """Return the link of the registration that this request created, if the response arrived."""
-    made = exchange.status == 201 and isinstance(exchange.answer, dict)
-    return exchange.answer.get("link") if made else None
+    is_created = exchange.status == 201 and isinstance(exchange.answer, dict)
+    return exchange.answer.get("link") if is_created else None
 
 
-def held_until_ms(made: Exchange) -> int | None:
+def held_until_ms(exchange: Exchange) -> int | None:
     """Return until when the created registration is held, as the response said."""
-    deadline = made.answer["registration"].get("hold_deadline")
+    deadline = exchange.answer["registration"].get("hold_deadline")
     return None if not deadline else round(datetime.fromisoformat(deadline).timestamp() * 1000)
 
 
@@ -156,19 +155,19 @@ def registrations_of(exchanges: Iterable[Exchange]) -> dict[str, list[Exchange]]
 
 def arrivals_of(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
     """Return every log position that a response named, by partition, whatever the request was."""
-    asked_s: dict[str, float] = {}
-    places: dict[int, list[Arrival]] = defaultdict(list)
+    first_sent_s: dict[str, float] = {}
+    arrivals: dict[int, list[Arrival]] = defaultdict(list)
     for exchange in exchanges:
         if exchange.method == "GET":
             continue
-        first_s = asked_s.setdefault(exchange.key, exchange.sent_s)
+        first_s = first_sent_s.setdefault(exchange.key, exchange.sent_s)
         if exchange.place is not None and exchange.heard_s is not None:
             (partition, offset), times = exchange.place, (first_s, exchange.heard_s)
-            places[partition].append(Arrival(offset, exchange.key, *(round(at_s * _NS) for at_s in times)))
-    return places
+            arrivals[partition].append(Arrival(offset, exchange.key, *(round(at_s * _NS) for at_s in times)))
+    return arrivals
 
 
-def attempts_of(asked: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple[Attempt, ...]:
+def attempts_of(requests: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple[Attempt, ...]:
     """Return the requests about one event as a history has them, in the order of sending.
 
     If a key was used with several bodies, the body that was decided is the command, even if it was sent
@@ -176,7 +175,7 @@ def attempts_of(asked: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple
     """
     by_key: dict[str, list[Exchange]] = defaultdict(list)
     links: dict[str, Exchange] = {}
-    for exchange in asked:
+    for exchange in requests:
         by_key[exchange.key].append(exchange)
         if exchange.status in (200, 201) and isinstance(exchange.answer, dict) and "link" in exchange.answer:
             links.setdefault(exchange.answer["link"], exchange)
@@ -186,37 +185,44 @@ def attempts_of(asked: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple
         if exchange.cancelled_link in links:
             by_cancel[exchange.key].append(exchange)
     for exchanges in by_cancel.values():
-        made = links[str(exchanges[0].cancelled_link)]
+        creation = links[str(exchanges[0].cancelled_link)]
         for index, exchange in enumerate(exchanges):
             attempt = _attempt(
-                exchange, Kind.CANCEL, made.body, retried=_gives_up(exchange) or index < len(exchanges) - 1
+                exchange,
+                Kind.CANCEL,
+                creation.body,
+                retried=_gives_up(exchange) or index < len(exchanges) - 1,
             )
-            attempt.target = made.answer["registration"]["id"]
+            attempt.target = creation.answer["registration"]["id"]
             attempts.append(attempt)
     return tuple(sorted(attempts, key=lambda attempt: (attempt.sent_ns, attempt.number)))
 
 
 def _of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
-    same = all(each.body is exchanges[0].body for each in exchanges)  # as a rule; the rest takes its time
+    is_same_body = all(request.body is exchanges[0].body for request in exchanges)  # avoids slow repr
     bodies: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in exchanges:
-        bodies["" if same else repr(exchange.body)].append(exchange)
+        bodies["" if is_same_body else repr(exchange.body)].append(exchange)
     decided = (
         []
-        if same
+        if is_same_body
         else [
             body
-            for body, theirs in bodies.items()
-            if any(read_value(each.status, each.answer)[1] for each in theirs if each.status is not None)
+            for body, group in bodies.items()
+            if any(
+                read_value(request.status, request.answer)[1]
+                for request in group
+                if request.status is not None
+            )
         ]
     )
     command = decided[0] if decided else next(iter(bodies))
-    for body, theirs in bodies.items():
-        for index, exchange in enumerate(theirs):
-            again = Kind.RETRY if index else Kind.REGISTER
-            kind = again if body == command else Kind.OTHER_BODY
+    for body, group in bodies.items():
+        for index, exchange in enumerate(group):
+            command_kind = Kind.RETRY if index else Kind.REGISTER
+            kind = command_kind if body == command else Kind.OTHER_BODY
             yield _attempt(
-                exchange, kind, exchange.body, retried=_gives_up(exchange) or index < len(theirs) - 1
+                exchange, kind, exchange.body, retried=_gives_up(exchange) or index < len(group) - 1
             )
 
 
@@ -225,11 +231,11 @@ def _gives_up(exchange: Exchange) -> bool:
     return exchange.key.startswith(NO_KEY) or exchange.client == BUYER
 
 
-def _attempt(exchange: Exchange, kind: Kind, said: Any, *, retried: bool) -> Attempt:
+def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Attempt:
     outcome, answer, detail = Outcome.TIMED_OUT, None, ""
     if exchange.status is not None:
         outcome, answer, detail = read_value(exchange.status, exchange.answer)
-    contact = said["contact"]
+    contact = body["contact"]
     return Attempt(
         number=exchange.number,
         person=exchange.number,
@@ -237,7 +243,7 @@ def _attempt(exchange: Exchange, kind: Kind, said: Any, *, retried: bool) -> Att
         key=exchange.key,
         email=contact["email"],
         name=contact["name"],
-        categories=tuple(seat["category"] for seat in said["seats"]),
+        categories=tuple(ticket["category"] for ticket in body["seats"]),
         sent_ns=round(exchange.sent_s * _NS),
         outcome=outcome,
         received_ns=None if exchange.heard_s is None else round(exchange.heard_s * _NS),

@@ -1,4 +1,4 @@
-"""Runs seeds: a cluster, its clients and faults by a plan, then a healthy phase, and the checks."""
+"""Runs the simulation of a seed: clients and faults by a plan, then a fault-free phase, then the checks."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ FEATURES: Final = {
     "spots": 0.2,
     "errands": 0.6,
 }
-"""What some runs have, and the share of seeds that have it.
+"""The optional features of a run, and the share of seeds that have each.
 
 - `holders`: people change their registrations. More can be checked in the other runs.
 - `guests`: contacts name their guests, who have data of their own under the newest rules, and organizers
@@ -68,7 +68,7 @@ FEATURES: Final = {
 - `conference`: events have workshops, codes and payments.
 - `online`: everything in a conference is paid online.
 - `invoices`: people want invoices for that. `bookings`: they also book several events together.
-  `cards`: they also have cards with several visits. `rebookings`: they also move tickets within a series.
+  `cards`: they also have passes with several visits. `rebookings`: they also move tickets within a series.
 - `courses`: two more events have days, approval, invitations, guests, a link to join and a limit on unpaid
   seats. They need the newest rules, so these runs have no rolling upgrade.
 - `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
@@ -103,14 +103,14 @@ def features_of(seed: int) -> frozenset[str]:
     chance = Chance(seed)
     if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
         return frozenset({"disaster", dice.choice(DISASTERS)})
-    drawn = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
-    drawn -= {name for name, first_seed in _FIRST_SEEDS.items() if seed < first_seed}
-    for name, whole in _WITHIN.items():
-        if whole not in drawn:
-            drawn.discard(name)
-    if "courses" in drawn:
-        drawn.discard("draws")  # each times the start of the faults
-    return frozenset(drawn)
+    features = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
+    features -= {name for name, first_seed in _FIRST_SEEDS.items() if seed < first_seed}
+    for name, required in _WITHIN.items():
+        if required not in features:
+            features.discard(name)
+    if "courses" in features:
+        features.discard("draws")  # both control when the faults start
+    return frozenset(features)
 
 
 def seeds_with(wanted: Collection[str], first: int = 0) -> Iterator[int]:
@@ -146,10 +146,10 @@ class Run:
 
     def to_json(self) -> dict[str, Any]:
         """Return the result for `--json`, without the plan: a scenario file has that."""
-        told = asdict(self)
-        del told["plan"]
-        told["reached"] = dict(self.reached)  # `asdict` counts the pairs of a Counter
-        return {"verdict": "PASS" if self.passed else "FAIL", **told}
+        values = asdict(self)
+        del values["plan"]
+        values["reached"] = dict(self.reached)  # `asdict` counts the pairs of a Counter
+        return {"verdict": "PASS" if self.passed else "FAIL", **values}
 
 
 def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Collection[str] = ()) -> Run:
@@ -158,7 +158,7 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
     `faults` limits the run to these kinds of faults; without it the seed chooses them.
     """
 
-    def drawn(cluster: Cluster, nemesis: PlannedNemesis) -> Plan:
+    def draw_plan(cluster: Cluster, nemesis: PlannedNemesis) -> Plan:
         if faults:
             nemesis.shares = dict.fromkeys(faults, 1.0)
         sites = tuple(cluster.buggify.shares.items())
@@ -167,16 +167,16 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         bounds = draw_bounds(cluster.chance.stream("bounds"))
         conference = "conference" in features_of(seed)
         if conference:
-            bounds.setdefault("PAYMENT_DAY_S", 5)  # or no hold would end while somebody looks
+            bounds.setdefault("PAYMENT_DAY_S", 5)  # otherwise no hold would expire during the run
         strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
-            bounds |= {name: random.choice(tight) for name, tight in TIGHT_IN_DRAWS.items()}
+            bounds |= {name: random.choice(values) for name, values in TIGHT_IN_DRAWS.items()}
         if features_of(seed) & {"courses", "draws", "slots", "spots", "errands"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
 
-    return _run(seed, tracing, drawn)
+    return _run(seed, tracing, draw_plan)
 
 
 def run_plan(plan: Plan, *, tracing: bool = False) -> Run:
@@ -186,13 +186,13 @@ def run_plan(plan: Plan, *, tracing: bool = False) -> Run:
 
 @uncollected()
 def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], Plan]) -> Run:
-    found = Run(seed)
+    result = Run(seed)
     chance = Chance(seed)
     loop = SimulatedLoop(chance.stream("order"))
     cluster = Cluster(loop, chance, partitions=chance.stream("shape").randint(1, 3))
     mailbox = cluster.channel = UnreliableMailbox(cluster, chance.stream("mailbox"))
     nemesis = PlannedNemesis(cluster, chance.stream("nemesis"), mailbox)
-    plan = found.plan = planned(cluster, nemesis)
+    plan = result.plan = planned(cluster, nemesis)
     nemesis.planned = plan.strikes
     set_sites(cluster.buggify, plan)
     recorder, observer = Recorder(cluster), EngineObserver(cluster)
@@ -200,26 +200,26 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     loop.environment.append(lambda: bounded(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):
         try:
-            play, most_s = (run_disaster, DISASTER_MAX_S) if plan.disaster else (_explored, RUN_MAX_S)
-            explored = play(cluster, nemesis, plan, recorder, observer, mailbox)
-            found.complaints += loop.run(explored, plan.seconds + most_s)
+            play, limit_s = (run_disaster, DISASTER_MAX_S) if plan.disaster else (_explored, RUN_MAX_S)
+            simulation = play(cluster, nemesis, plan, recorder, observer, mailbox)
+            result.complaints += loop.run(simulation, plan.seconds + limit_s)
         except Stalled as stalled:
-            found.complaints += [f"stalled: {stalled}", *observer.complaints, *cluster.defects]
+            result.complaints += [f"stalled: {stalled}", *observer.complaints, *cluster.defects]
         finally:
             loop.dispose()
-    found.story, found.reached = nemesis.story, nemesis.reached
-    found.requests, found.simulated_s, found.steps = (
+    result.story, result.reached = nemesis.story, nemesis.reached
+    result.requests, result.simulated_s, result.steps = (
         len(recorder.exchanges),
         round(loop.time(), 3),
         loop.steps,
     )
-    found.digest = _digest(found, recorder.exchanges)
-    found.timeline = timeline.lines() if tracing else []
+    result.digest = _digest(result, recorder.exchanges)
+    result.timeline = timeline.lines() if tracing else []
     engines = cluster.engines
     state = engines.log, engines.ledger, engines.notices
-    for full in (loop, cluster, cluster.network, *state, observer, recorder, nemesis):
-        vars(full).clear()  # they stand in circles, which the garbage collector would have to find
-    return found
+    for component in (loop, cluster, cluster.network, *state, observer, recorder, nemesis):
+        vars(component).clear()  # break reference cycles, to save the garbage collector work
+    return result
 
 
 async def _explored(
@@ -253,8 +253,8 @@ async def _whole(
     secrets = cluster.chance.of("api key")
     stored, key = new_api_key("acme", [Scope.WRITE], secrets, cluster.clock)
     await cluster.access.add(stored)
-    at_doors, door_key = new_api_key("acme", [Scope.CHECK_IN], secrets, cluster.clock)
-    await cluster.access.add(at_doors)
+    stored_door_key, door_key = new_api_key("acme", [Scope.CHECK_IN], secrets, cluster.clock)
+    await cluster.access.add(stored_door_key)
     while any(host.service is None for host in cluster.hosts.values()):  # noqa: ASYNC110 - time is virtual
         await asyncio.sleep(LOOK_S)
     workload = PlannedWorkload(cluster, cluster.chance.dice("workload"), {"authorization": f"Bearer {key}"})
@@ -281,12 +281,12 @@ async def _whole(
         workload.draws = Draws(cluster, workload.headers)
         await workload.draws.publish(cluster.chance.dice("draws to publish"), workload.ask)
     await workload.publish(shape.randint(1, 3))
-    raging = asyncio.create_task(nemesis.rage())
+    fault_task = asyncio.create_task(nemesis.rage())
     await workload.run(plan.seconds)
     await nemesis.calm()
     hasten_notices(cluster)
-    raging.cancel()
-    await asyncio.gather(raging, return_exceptions=True)
+    fault_task.cancel()
+    await asyncio.gather(fault_task, return_exceptions=True)
     if not _broken(cluster, observer):
         await workload.ask_again()
 
@@ -340,13 +340,23 @@ def _broken(cluster: Cluster, observer: EngineObserver) -> bool:
     return bool(observer.complaints or cluster.defects or cluster.loop.defects)
 
 
-def _digest(found: Run, exchanges: list[Exchange]) -> str:
-    said = [
-        (each.method, each.path, each.key, each.sent_s, each.heard_s, each.status, each.answer)
-        for each in exchanges
+def _digest(result: Run, exchanges: list[Exchange]) -> str:
+    history = [
+        (
+            exchange.method,
+            exchange.path,
+            exchange.key,
+            exchange.sent_s,
+            exchange.heard_s,
+            exchange.status,
+            exchange.answer,
+        )
+        for exchange in exchanges
     ]
-    whole = msgspec.json.encode((found.steps, found.simulated_s, found.story, found.complaints, said))
-    return hashlib.blake2b(whole, digest_size=16).hexdigest()
+    encoded = msgspec.json.encode(
+        (result.steps, result.simulated_s, result.story, result.complaints, history)
+    )
+    return hashlib.blake2b(encoded, digest_size=16).hexdigest()
 
 
 TWICE_EVERY: Final = 20
@@ -364,48 +374,47 @@ class Sweep:
     reached: Counter[str] = field(default_factory=Counter)
     failed: list[Run] = field(default_factory=list)
 
-    def add(self, found: Run) -> None:
-        """Add a run."""
+    def add(self, result: Run) -> None:
         self.runs += 1
-        self.requests += found.requests
-        self.simulated_s += found.simulated_s
-        self.twice += found.twice
-        self.reached.update(found.reached)
-        if not found.passed:
-            self.failed.append(found)
+        self.requests += result.requests
+        self.simulated_s += result.simulated_s
+        self.twice += result.twice
+        self.reached.update(result.reached)
+        if not result.passed:
+            self.failed.append(result)
 
     def missed(self) -> list[str]:
         """Return the faults, sites and marks that no run reached."""
-        all_of_them = [*FAULTS, *(f"site {site}" for site in SITES), *(f"mark {mark}" for mark in MARKS)]
-        return [name for name in all_of_them if not self.reached[name]]
+        targets = [*FAULTS, *(f"site {site}" for site in SITES), *(f"mark {mark}" for mark in MARKS)]
+        return [name for name in targets if not self.reached[name]]
 
 
 def explore(seeds: Iterable[int], seconds: float, jobs: int = 1) -> Iterator[Run]:
     """Run the seeds, `jobs` at a time, and yield the results in their order."""
-    one = _One(seconds)
+    run_seed = _One(seconds)
     if jobs == 1:
-        yield from map(one, seeds)
+        yield from map(run_seed, seeds)
         return
-    # Workers leave Ctrl-C to whoever asked for them.
+    # Workers ignore Ctrl-C; the parent process handles it.
     with multiprocessing.get_context("spawn").Pool(
         jobs, signal.signal, (signal.SIGINT, signal.SIG_IGN)
     ) as pool:
-        yield from pool.imap(one, seeds)
+        yield from pool.imap(run_seed, seeds)
 
 
 class _One:
-    """A run that another process can execute."""
+    """A picklable callable that runs one seed, and repeats some seeds to check determinism."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
 
     def __call__(self, seed: int) -> Run:
-        found = run(seed, self._seconds)
+        result = run(seed, self._seconds)
         if seed % TWICE_EVERY == 0:
-            found.twice = True
-            again = run(seed, self._seconds)
-            if again.digest != found.digest:
-                found.complaints.append(f"not repeatable: digests {found.digest} and {again.digest}")
-        if found.passed:
-            found.plan = None
-        return found
+            result.twice = True
+            rerun = run(seed, self._seconds)
+            if rerun.digest != result.digest:
+                result.complaints.append(f"not repeatable: digests {result.digest} and {rerun.digest}")
+        if result.passed:
+            result.plan = None
+        return result

@@ -1,5 +1,5 @@
-"""A model of months: how often what fails, how long it is felt, and by how many commands.
+"""A statistical model of availability: how often components fail, and how many commands are affected.
 
-The explorer runs the real code for seconds under many faults; months of it would take weeks. So here only the
-schedule of failures is simulated, with recovery times as `make rehearse` measured them on real engines.
+Simulating months with the real code would take weeks. This model simulates only the schedule of failures,
+using the recovery times that `make rehearse` measured on a real cluster.
 """

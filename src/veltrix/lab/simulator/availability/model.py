@@ -1,8 +1,8 @@
-"""Months of failures, drawn from a seed, and what commands and buyers meet.
+"""Simulates months of random failures, and counts their effects on commands and buyers.
 
-Failures of a unit are a Poisson process. Between them, nothing is computed but the number of commands;
-while something is felt, each command is followed by itself. Units of a group that are away at once are
-counted: with too few left, intake stops until enough are repaired.
+The failures of each unit (such as a server) are a Poisson process. Commands are only counted between outages,
+and simulated individually during one. If too few units of a group are up, intake (accepting commands) stops
+until enough are repaired.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _NORMAL_COUNT: Final = 50.0
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """A time in which something stood still."""
+    """A period in which the function `what` was unavailable."""
 
     cause: str
     what: Stops
@@ -38,7 +38,7 @@ class Stop:
 
 @dataclass(slots=True)
 class Outcome:
-    """What commands met. `by_cause` counts, by cause, commands that missed an objective.
+    """The totals of a simulation. The `…_by` counters are keyed by the cause of failure.
 
     Each command belongs to one buyer's journey. `journeys_failed` is the expected number with an error page
     or a longer wait than the buyer's patience, and `journeys_delayed` the number with any noticeable wait.
@@ -62,7 +62,7 @@ class Outcome:
     failures_by: Counter[str] = field(default_factory=Counter)
 
     def add(self, other: Outcome) -> None:
-        """Put another outcome of as many months beside it."""
+        """Add the totals of another simulation to this one."""
         self.months += other.months
         for name in ("commands", "refused", "decided_late", "told_late", "lost", "doubled"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
@@ -90,83 +90,83 @@ class Outcome:
 
 
 def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0) -> Outcome:
-    """So many months of a profile. Equal seeds give equal outcomes."""
-    chance = Random(f"{seed}/{profile.title}")  # noqa: S311 - repeatable on purpose
+    """Simulate a profile for `months`, deterministically for a seed. `slower` scales recovery times."""
+    random = Random(f"{seed}/{profile.title}")  # noqa: S311 - repeatable on purpose
     end_s = months * MONTH_S
-    found = Outcome(months)
-    found.commands = _count(chance, profile.commands_per_s * end_s)
-    stops: list[Stop] = []
-    away: defaultdict[tuple[str, int, int], list[tuple[float, float]]] = defaultdict(list)
+    outcome = Outcome(months)
+    outcome.commands = _count(random, profile.commands_per_s * end_s)
+    outages: list[Stop] = []
+    downtimes_by_group: defaultdict[tuple[str, int, int], list[tuple[float, float]]] = defaultdict(list)
     for failure in profile.failure:
-        for at_s, recovered_s, back_s in _processes(chance, failure, end_s, slower):
-            stops.append(Stop(failure.cause, failure.stops, at_s, min(end_s, recovered_s)))
-            found.failures_by[failure.cause] += 1
-            _before(chance, profile, failure, found)
+        for at_s, recovered_s, repaired_s in _processes(random, failure, end_s, slower):
+            outages.append(Stop(failure.cause, failure.stops, at_s, min(end_s, recovered_s)))
+            outcome.failures_by[failure.cause] += 1
+            _before(random, profile, failure, outcome)
             if failure.group:
-                away[failure.group, failure.units, failure.needs].append((at_s, back_s))
-    for (group, units, needs), gone in away.items():
-        stops.extend(_without_quorum(group, units - needs, gone, end_s))
-    found.failures = sum(found.failures_by.values())
-    for stop in sorted(stops, key=lambda one: (one.start_s, one.end_s, one.cause)):
-        if stop.what is not Stops.NOTHING:
-            found.longest_s = max(found.longest_s, stop.end_s - stop.start_s)
-            _meet(chance, profile, stop, found)
-        if stop.what in (Stops.INTAKE, Stops.DECIDING):
-            _interrupt_journeys(profile, stop, found)
-    normal = found.commands - found.refused - found.decided_late
-    late = _count(chance, max(0, normal) * profile.behaviour.decided_late)
-    found.decided_late += late
+                downtimes_by_group[failure.group, failure.units, failure.needs].append((at_s, repaired_s))
+    for (group, units, needs), downtimes in downtimes_by_group.items():
+        outages.extend(_without_quorum(group, units - needs, downtimes, end_s))
+    outcome.failures = sum(outcome.failures_by.values())
+    for outage in sorted(outages, key=lambda outage: (outage.start_s, outage.end_s, outage.cause)):
+        if outage.what is not Stops.NOTHING:
+            outcome.longest_s = max(outcome.longest_s, outage.end_s - outage.start_s)
+            _meet(random, profile, outage, outcome)
+        if outage.what in (Stops.INTAKE, Stops.DECIDING):
+            _interrupt_journeys(profile, outage, outcome)
+    normal = outcome.commands - outcome.refused - outcome.decided_late
+    late = _count(random, max(0, normal) * profile.behaviour.decided_late)
+    outcome.decided_late += late
     if late:
-        found.late_by["slow though nothing had failed"] += late
-    return found
+        outcome.late_by["slow though nothing had failed"] += late
+    return outcome
 
 
 def _processes(
-    chance: Random, failure: Failure, end_s: float, slower: float
+    random: Random, failure: Failure, end_s: float, slower: float
 ) -> Iterator[tuple[float, float, float]]:
-    """(fails, is recovered from, is back) of each unit's failures; who is away does not fail again."""
+    """Yield the failure, recovery and repair time of each failure. A unit cannot fail while it is down."""
     for _ in range(failure.units):
         at_s = 0.0
-        while (at_s := at_s + chance.expovariate(1 / (failure.every_days * DAY_S))) < end_s:
-            recovered_s = at_s + _draw(chance, failure.recovery_s) * slower
-            back_s = max(recovered_s, at_s + _draw(chance, failure.repair_h) * 3600)
-            yield at_s, recovered_s, back_s
-            at_s = back_s
+        while (at_s := at_s + random.expovariate(1 / (failure.every_days * DAY_S))) < end_s:
+            recovered_s = at_s + _draw(random, failure.recovery_s) * slower
+            repaired_s = max(recovered_s, at_s + _draw(random, failure.repair_h) * 3600)
+            yield at_s, recovered_s, repaired_s
+            at_s = repaired_s
 
 
-def _draw(chance: Random, spread: Spread) -> float:
-    """Half of what was measured lies below the median, half above."""
-    least, median, most = spread
-    return chance.uniform(least, median) if chance.random() < 0.5 else chance.uniform(median, most)
+def _draw(random: Random, spread: Spread) -> float:
+    """Draw a value from (minimum, median, maximum), equally likely on either side of the median."""
+    minimum, median, maximum = spread
+    return random.uniform(minimum, median) if random.random() < 0.5 else random.uniform(median, maximum)
 
 
-def _count(chance: Random, mean: float) -> int:
-    """A draw from Poisson's distribution: by Knuth's method, or from the normal one where it is close."""
+def _count(random: Random, mean: float) -> int:
+    """Draw from a Poisson distribution, by Knuth's method or, for large means, a normal approximation."""
     if mean > _NORMAL_COUNT:
-        return max(0, round(chance.gauss(mean, math.sqrt(mean))))
-    limit, product, count = math.exp(-mean), chance.random(), 0
+        return max(0, round(random.gauss(mean, math.sqrt(mean))))
+    limit, product, count = math.exp(-mean), random.random(), 0
     while product > limit:
-        product *= chance.random()
+        product *= random.random()
         count += 1
     return count
 
 
-def _before(chance: Random, profile: Profile, failure: Failure, found: Outcome) -> None:
-    """What a failure does to commands that were answered or worked on just before."""
-    lost = _count(chance, profile.commands_per_s * failure.loses_s)
-    found.lost += lost
-    found.wrong_notices += lost  # each had been told of what is not there any more
-    again = _count(chance, profile.commands_per_s * failure.repeats_s)
+def _before(random: Random, profile: Profile, failure: Failure, outcome: Outcome) -> None:
+    """Count the commands from just before a failure that it loses or repeats."""
+    lost = _count(random, profile.commands_per_s * failure.loses_s)
+    outcome.lost += lost
+    outcome.wrong_notices += lost  # each lost command had already been notified
+    repeated = _count(random, profile.commands_per_s * failure.repeats_s)
     if not profile.behaviour.dedupe:
-        found.doubled += again
-        found.wrong_notices += again
+        outcome.doubled += repeated
+        outcome.wrong_notices += repeated
 
 
 def _without_quorum(
-    group: str, spare: int, gone: Sequence[tuple[float, float]], end_s: float
+    group: str, spare: int, downtimes: Sequence[tuple[float, float]], end_s: float
 ) -> Iterator[Stop]:
-    """The times in which more than the spare units of a group are away."""
-    moments = sorted([(start, 1) for start, _ in gone] + [(end, -1) for _, end in gone])
+    """Yield the outages in which more than `spare` units of a group are down."""
+    moments = sorted([(start, 1) for start, _ in downtimes] + [(end, -1) for _, end in downtimes])
     missing, since_s = 0, 0.0
     for at_s, change in moments:
         before, missing = missing, missing + change
@@ -176,52 +176,52 @@ def _without_quorum(
             yield Stop(f"{group}: too few left", Stops.INTAKE, since_s, min(at_s, end_s))
 
 
-def _meet(chance: Random, profile: Profile, stop: Stop, found: Outcome) -> None:
-    """Follow each command that comes while something stands still."""
-    length_s = stop.end_s - stop.start_s
+def _meet(random: Random, profile: Profile, outage: Stop, outcome: Outcome) -> None:
+    """Simulate each command that arrives during an outage."""
+    length_s = outage.end_s - outage.start_s
     drain_s = profile.commands_per_s * length_s / profile.behaviour.decided_per_s
-    for _ in range(_count(chance, profile.commands_per_s * length_s)):
-        left_s = chance.uniform(0.0, length_s)
-        if stop.what is Stops.INTAKE:
-            _knock(chance, profile.behaviour, stop, left_s, found)
-        elif stop.what is Stops.DECIDING and left_s + drain_s > DECIDED_OBJECTIVE_S:
-            found.decided_late += 1
-            found.late_by[stop.cause] += 1
-        elif stop.what is Stops.TELLING and left_s > TOLD_OBJECTIVE_S:
-            found.told_late += 1
+    for _ in range(_count(random, profile.commands_per_s * length_s)):
+        remaining_s = random.uniform(0.0, length_s)
+        if outage.what is Stops.INTAKE:
+            _knock(random, profile.behaviour, outage, remaining_s, outcome)
+        elif outage.what is Stops.DECIDING and remaining_s + drain_s > DECIDED_OBJECTIVE_S:
+            outcome.decided_late += 1
+            outcome.late_by[outage.cause] += 1
+        elif outage.what is Stops.TELLING and remaining_s > TOLD_OBJECTIVE_S:
+            outcome.told_late += 1
 
 
-def _interrupt_journeys(profile: Profile, stop: Stop, outcome: Outcome) -> None:
-    """Count the journeys that have a step during a stop. Without intake, no waiting page is assumed."""
+def _interrupt_journeys(profile: Profile, outage: Stop, outcome: Outcome) -> None:
+    """Count the journeys with a step during an outage. Intake outages are assumed to show no waiting page."""
 
     def waiting_longer_than(wait_s: float) -> float:
-        window_s = max(0.0, stop.end_s - stop.start_s - wait_s)
+        window_s = max(0.0, outage.end_s - outage.start_s - wait_s)
         return profile.commands_per_s * min(JOURNEY_STEPS * window_s, window_s + JOURNEY_S)
 
     behaviour = profile.behaviour
-    has_waiting_page = stop.what is Stops.DECIDING and behaviour.pages_wait
+    has_waiting_page = outage.what is Stops.DECIDING and behaviour.pages_wait
     outcome.journeys_failed += waiting_longer_than(
         behaviour.patience_s if has_waiting_page else behaviour.held_s
     )
     outcome.journeys_delayed += waiting_longer_than(DECIDED_OBJECTIVE_S)
 
 
-def _knock(chance: Random, behaviour: Behaviour, stop: Stop, left_s: float, found: Outcome) -> None:
-    """A request while nothing is accepted: held, refused, or left hanging until its client gives up."""
+def _knock(random: Random, behaviour: Behaviour, outage: Stop, remaining_s: float, outcome: Outcome) -> None:
+    """Simulate a request during an intake outage: it is delayed, refused, or times out."""
     held_s = behaviour.held_s or behaviour.patience_s
-    if left_s <= held_s:
-        if left_s > DECIDED_OBJECTIVE_S:
-            found.decided_late += 1
-            found.late_by[stop.cause] += 1
+    if remaining_s <= held_s:
+        if remaining_s > DECIDED_OBJECTIVE_S:
+            outcome.decided_late += 1
+            outcome.late_by[outage.cause] += 1
         return
-    found.refused += 1
-    found.refused_by[stop.cause] += 1
+    outcome.refused += 1
+    outcome.refused_by[outage.cause] += 1
     if behaviour.held_s:
-        return  # the answer says when to come again, under the same key
-    found.timed_out += 1
+        return  # the response tells the client to retry with the same key
+    outcome.timed_out += 1
     if behaviour.dedupe:
         return
-    attempts = min(behaviour.attempts_max, 1 + int(left_s / behaviour.patience_s))
-    effects = sum(chance.random() < behaviour.executed_late for _ in range(attempts - 1)) + 1
-    found.doubled += effects - 1
-    found.wrong_notices += effects - 1
+    attempts = min(behaviour.attempts_max, 1 + int(remaining_s / behaviour.patience_s))
+    effects = sum(random.random() < behaviour.executed_late for _ in range(attempts - 1)) + 1
+    outcome.doubled += effects - 1
+    outcome.wrong_notices += effects - 1

@@ -1,4 +1,4 @@
-"""What a deployment is, to the model: its failures with their rates and sources, and how it behaves then."""
+"""Loads the TOML profiles of the availability model: a deployment's failure rates and its behaviour."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Malformed(Exception):
 
 
 class Stops(StrEnum):
-    """What people notice of a failure until it has been recovered from."""
+    """The function that a failure stops: accepting commands, deciding them, or notifying (`TELLING`)."""
 
     NOTHING = "nothing"
     INTAKE = "intake"
@@ -36,12 +36,12 @@ class Stops(StrEnum):
 
 
 class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """Something that fails by itself, again and again.
+    """A kind of recurring failure.
 
-    `every_days` is the mean time between failures of one unit. `recovery_s` is how long it is felt;
-    `repair_h` how long the unit is away: with fewer than `needs` of its `group` left, intake stops until
-    enough are back. `loses_s`: what was acknowledged so shortly before is gone. `repeats_s`: what was worked
-    on so shortly before is worked on again.
+    `every_days` is the mean time between failures of one unit. `recovery_s` is how long users are affected,
+    and `repair_h` how long the unit is down. Intake stops while fewer than `needs` units of its `group` are
+    up. Commands acknowledged within `loses_s` before the failure are lost, and those processed within
+    `repeats_s` before it are processed again.
     """
 
     cause: str
@@ -58,13 +58,13 @@ class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 
 
 class Behaviour(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """How the platform behaves while something is down.
+    """How the platform behaves during an outage.
 
-    `held_s`: how long it tries to accept before it answers that it cannot; 0 where it has no time-out, and
-    the client's `patience_s` ends it. `dedupe`: a repeated request, or one worked on twice, has one effect.
-    `decided_late`: the share of commands that take over a second though nothing failed; `decided_per_s`: how
-    fast a backlog goes down. `executed_late`: the share of given-up requests that take effect after all.
-    `pages_wait`: while nothing is decided, pages wait and continue by themselves instead of showing an error.
+    `held_s` is how long a request is held before it is refused; with 0, it hangs until the client's
+    `patience_s` ends. `dedupe` means that a repeated request takes effect once. `decided_late` is the share
+    of commands that take over a second without any failure, and `decided_per_s` the rate at which a backlog
+    drains. `executed_late` is the share of abandoned requests that still take effect. `pages_wait` means that
+    pages wait and reload instead of showing an error.
     """
 
     held_s: NotNegative
@@ -78,7 +78,7 @@ class Behaviour(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 
 
 class WhatIf(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """One thing that is different: other failures besides, or recoveries that take so many times as long."""
+    """A variant of a profile, with additional failures or with recovery times multiplied by `slower`."""
 
     title: str
     slower: Positive = 1.0
@@ -86,7 +86,7 @@ class WhatIf(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 
 
 class Profile(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """A whole profile, as its file has it."""
+    """The contents of a profile file."""
 
     title: str
     commands_per_s: Annotated[float, msgspec.Meta(gt=0, le=1000)]
@@ -101,7 +101,7 @@ def shipped() -> list[str]:
 
 
 def load(name: str) -> Profile:
-    """A shipped profile by its name, or one by its file. Raises `Malformed`."""
+    """Load a built-in profile by name, or a profile file by path. Raises `ProfileError`."""
     path = _HERE / f"{name}.toml" if name in shipped() else Path(name)
     try:
         text = path.read_text(encoding="utf-8")
@@ -116,15 +116,15 @@ def load(name: str) -> Profile:
         raise Malformed(
             f"{name}: {error}; correct it there (see {MANUAL}/contributors/simulation.md)"
         ) from None
-    for failure in [*profile.failure, *(each for one in profile.what_if for each in one.failure)]:
+    for failure in [*profile.failure, *(extra for variant in profile.what_if for extra in variant.failure)]:
         _check(name, failure)
     return profile
 
 
 def _check(name: str, failure: Failure) -> None:
     for field, spread in (("recovery_s", failure.recovery_s), ("repair_h", failure.repair_h)):
-        least, median, most = spread
-        if not least <= median <= most:
+        minimum, median, maximum = spread
+        if not minimum <= median <= maximum:
             raise Malformed(
                 f"{name}: {field} of “{failure.cause}” is {list(spread)}; write minimum, median, maximum"
             )

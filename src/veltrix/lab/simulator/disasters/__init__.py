@@ -1,1 +1,1 @@
-"""Runs in which one disaster strikes an organizer's business: an outage of hours, or a restore."""
+"""Simulations of one disaster during ticket sales: an outage of hours, or a restore from backup."""

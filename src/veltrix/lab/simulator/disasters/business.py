@@ -1,7 +1,7 @@
-"""An organizer's business that a disaster strikes: a course, a workshop series, passes and single events.
+"""The workload of disaster simulations: customers of a course, workshops, passes and single events.
 
-Each customer does a few things, and waits in between for one of the disaster's `moments`. So requests and the
-work that they begin are in progress when it strikes.
+Between actions, each customer waits until just before one of the disaster's key times (`moments`), so that
+requests and background work are in progress when the disaster strikes.
 """
 
 from __future__ import annotations
@@ -42,8 +42,10 @@ _SEATS: Final = [{"category": "std"}]
 
 @dataclass(slots=True)
 class Request:
-    """A request with its key. `status` and `answer` are its final response, once there is one.
-    `is_forgotten`: a restore has lost its job, and may have kept some of its commands."""
+    """A request with its idempotency key. `status` and `answer` are its final response, if any.
+
+    `is_forgotten` means that a restore lost the request's job, but may have kept some of its commands.
+    """
 
     path: str
     body: Any
@@ -88,7 +90,7 @@ async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> Offers:
 
 
 class Business:
-    """The customers and their organizer. `moments` are virtual times; all is well again at the last one."""
+    """Simulates the customers and the organizer. `moments` are virtual times; the last is after recovery."""
 
     def __init__(
         self, cluster: Cluster, headers: dict[str, str], offers: Offers, moments: Sequence[float]
@@ -120,8 +122,8 @@ class Business:
         return {link.registration for link in links if link is not None}
 
     async def serve(self, random: Dice) -> None:
-        """Be one customer, or the organizer."""
-        story = random.choice(
+        """Play one random scenario as a customer or the organizer."""
+        scenario = random.choice(
             [
                 self._pay_course_online,
                 self._pay_course_by_transfer,
@@ -134,7 +136,7 @@ class Business:
         )
         if random.random() < 0.25:
             await self._wait(random)
-        await story(random)
+        await scenario(random)
 
     async def send(self, random: Dice, request: Request, tries: int) -> bool:
         """Send a request until it has a final response. Returns whether one came."""
@@ -174,7 +176,7 @@ class Business:
             await self.ask(random, f"{path}/{file}/sent", {}, headers)
 
     async def _confirm_refunds(self, random: Dice) -> None:
-        """After a restore, look up at the bank what Veltrix asks about."""
+        """Tell Veltrix whether the bank has sent each refund that a restore left unconfirmed."""
         path = f"/v1/events/{self.offers.gala}/transfer-refunds"
         refunds = await self.ask(random, path, None, self.headers, "GET")
         for refund in refunds["items"] if refunds else ():
@@ -205,45 +207,45 @@ class Business:
 
     async def _rebook(self, random: Dice) -> None:
         event = random.choice(self.offers.workshops)
-        made = await self._register(random, event, "online")
-        if made is not None and await self._pay_online(random, made["link"]):
+        order = await self._register(random, event, "online")
+        if order is not None and await self._pay_online(random, order["link"]):
             await self._wait(random)
             other = random.choice([other for other in self.offers.workshops if other != event])
-            await self.ask(random, f"/v1/registrations/{made['link']}/other-dates", {"event": other})
+            await self.ask(random, f"/v1/registrations/{order['link']}/other-dates", {"event": other})
 
     async def _use_pass(self, random: Dice) -> None:
         await self._wait(random)
         await self.offers.passes.visit(self.ask)
 
     async def _buy_gala_online(self, random: Dice) -> None:
-        """The organizer may refund a part, before the buyer cancels."""
-        made = await self._register(random, self.offers.gala, "online")
-        payment = made and await self._pay_online(random, made["link"])
+        """Buy and cancel a gala ticket, sometimes with a partial refund by the organizer in between."""
+        order = await self._register(random, self.offers.gala, "online")
+        payment = order and await self._pay_online(random, order["link"])
         if not payment:
             return
         if random.random() < 0.6:
             await self._wait(random)
             body = {"payment": payment, "amount_minor": random.choice([500, 1_000])}
-            path = f"/v1/registrations/{made['registration']['id']}/refunds"
+            path = f"/v1/registrations/{order['registration']['id']}/refunds"
             await self.ask(random, path, body, self.headers)
         await self._wait(random)
-        await self.ask(random, f"/v1/registrations/{made['link']}/cancel", {})
+        await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
 
     async def _buy_gala_by_transfer(self, random: Dice) -> None:
-        made = await self._register(random, self.offers.gala, "transfer")
-        if made is None:
+        order = await self._register(random, self.offers.gala, "transfer")
+        if order is None:
             return
-        path = f"/v1/registrations/{made['registration']['id']}"
+        path = f"/v1/registrations/{order['registration']['id']}"
         await self._record_transfer(random, f"{path}/payments", TICKET_MINOR)
         if random.random() < 0.4:
             await self._wait(random)
-        await self.ask(random, f"/v1/registrations/{made['link']}/cancel", {})
+        await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
         await self.ask(random, f"{path}/refund-account", _BANK_ACCOUNT, self.headers, "PUT")
         await self._wait(random)
         await self.send_refunds(random)
 
     async def _run_job(self, random: Dice) -> None:
-        """Some people register for the concert, and the organizer confirms, cancels or exports everybody."""
+        """Register people for the concert, then start a job that confirms, cancels or exports everybody."""
         concert = self.offers.concert
         for _ in range(2):
             await self._register(random, concert, "transfer")
@@ -305,7 +307,7 @@ class Business:
     async def ask(
         self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None, method: str = "POST"
     ) -> Any:
-        """Returns None after a refusal, and if the client gives up."""
+        """Send a request with retries. Return the response body, or None if refused or unanswered."""
         key = {"idempotency-key": f"customer-{next(self._numbers):024d}", "prefer": "wait=3"}
         request = Request(path, body, (headers or {}) | key, method)
         self.requests.append(request)
@@ -315,6 +317,6 @@ class Business:
         return request.answer if request.accepted else None
 
 
-def _is_pending(status: int, answer: Any) -> bool:
+def _is_pending(status: int, body: Any) -> bool:
     """Whether the API asks the client to repeat the request."""
-    return status in (202, 429, 503) or (isinstance(answer, dict) and answer.get("state") == "taking")
+    return status in (202, 429, 503) or (isinstance(body, dict) and body.get("state") == "taking")

@@ -1,7 +1,7 @@
-"""Outages of hours: of all processing, all registration, the log, the ledger, or the payment provider.
+"""Simulates hours-long outages of processing, registration, the log, the ledger or the payment provider.
 
-Only the first minutes pass second by second, since an idle cluster takes 3 s of CPU for an hour. After that
-the loop skips five minutes at a time, so that every retry still becomes due many times.
+Only the first minutes are simulated in full, because even an idle cluster costs 3 s of CPU per simulated
+hour. The loop then skips five minutes at a time, so that every retry still becomes due many times.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def _hosts_down(kind: str, cluster: Cluster, random: Dice) -> Generator[None]:
 
 @contextmanager
 def _servers_down(name: str, neighbours: tuple[str, ...], cluster: Cluster, random: Dice) -> Generator[None]:
-    """A server refuses requests or is silent, perhaps with the others that the same engine provides."""
+    """Take a server down or cut it off, sometimes with the `neighbours` that share its engine."""
     names = [name, *(neighbours if random.random() < 0.5 else ())]
     servers = [(cluster.engines.servers | cluster.shop.servers)[name] for name in names]
     is_silent = random.random() < 0.3
@@ -67,7 +67,7 @@ OUTAGES: Final[dict[str, Callable[[Cluster, Dice], AbstractContextManager[None]]
 
 
 class Outage:
-    """One of `OUTAGES`, from the virtual time `at_s` on."""
+    """A disaster in which one of `OUTAGES` begins at the virtual time `at_s`."""
 
     def __init__(self, name: str, cluster: Cluster, at_s: float) -> None:
         self._name = name
@@ -94,18 +94,18 @@ class Outage:
         return list(missing_backoff(retries, named, COUNTED_S))
 
     async def follow_up(self, business: Business) -> list[str]:
-        """Repeat requests with their keys: each gets a result, and what had succeeded still does."""
-        complaints = await asyncio.gather(
+        """Repeat requests with their keys, and check that each gets a result and that successes persist."""
+        violations = await asyncio.gather(
             *(
                 self._repeat(business, request)
                 for request in business.requests
                 if request.status is None or request.path.endswith(_REPEATABLE)
             )
         )
-        return [complaint for complaint in complaints if complaint]
+        return [violation for violation in violations if violation]
 
     def check(self, business: Business) -> list[str]:
-        """Customers name only what exists, and use each key for one request."""
+        """Report 404, 500 and key_reused responses, which valid requests must never get."""
         return [
             f"a valid request got {request.answer['type']}: {request.path}"
             for request in business.requests

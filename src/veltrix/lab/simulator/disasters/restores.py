@@ -39,11 +39,14 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 
 RESTORES: Final = ("restore", "database_restore")
-"""The second one is a cluster's: its log, published facts and vault survive."""
+"""The kinds of restore.
+
+In `database_restore`, as in a cluster, the log, published facts and vault survive.
+"""
 LOST_S: Final = 8.0
-"""How long the business goes on after the backup."""
+"""How long sales continue after the backup. The restore loses this period."""
 DOWN_S: Final = 30.0
-"""Longer than any message is on its way."""
+"""How long all hosts stay down, which is longer than any message is in transit."""
 RESTORED_S: Final = 60.0
 """After the loss, customers come back after this time."""
 POLLED_S: Final = 20.0
@@ -85,7 +88,7 @@ class _Backup:
 
 
 class Restore:
-    """The backup is made at the virtual time `at_s`."""
+    """A disaster that restores a backup taken at the virtual time `at_s`."""
 
     def __init__(
         self, name: str, cluster: Cluster, recorder: Recorder, observer: EngineObserver, at_s: float
@@ -105,17 +108,17 @@ class Restore:
         cluster = self._cluster
         backup = _Backup(cluster, self._observer)
         unanswered = [request for request in business.requests if request.status is None]
-        known = len(business.requests)
+        requests_before_backup = len(business.requests)
         await asyncio.sleep(LOST_S)
         for host in cluster.hosts.values():
             cluster.crash(host)
         await asyncio.sleep(DOWN_S)
         self._lost_facts = cluster.facts
         backup.put_back(only_database=self._only_database)
-        for request in business.requests[known:] if self._only_database else ():
+        for request in business.requests[requests_before_backup:] if self._only_database else ():
             request.is_forgotten = request.status is None
         # What was answered since the backup is as uncertain now as a request without an answer.
-        for request in (*unanswered, *business.requests[known:]):
+        for request in (*unanswered, *business.requests[requests_before_backup:]):
             request.status = None
         for exchange in self._recorder.exchanges:
             if exchange.heard_s is not None and exchange.heard_s >= backup.at_s:
@@ -135,13 +138,13 @@ class Restore:
         cluster, random = self._cluster, self._cluster.chance.dice("after the restore")
         cluster.loop.skip(3_600.0)
         await asyncio.sleep(POLLED_S)
-        complaints = await await_convergence(cluster)
+        violations = await await_convergence(cluster)
         path = "/v1/unaccounted-payments"
         listed = (await business.ask(random, path, None, business.headers, "GET"))["items"]
         differences = unaccounted_money(cluster.shop.payments(), cluster.registrations)
         named = {item.details.get("payment", "") for item in self._report.open_items}
-        complaints += concealed_money(differences, listed)
-        complaints += wrong_verdict(
+        violations += concealed_money(differences, listed)
+        violations += wrong_verdict(
             sorted(self._paid & differences.keys()), named, passed=self._report.passed
         )
         for item in listed:
@@ -152,7 +155,7 @@ class Restore:
             elif item["kind"] == "excess_refund":
                 self.excused_payments.add(item["payment"])
         await business.send_refunds(random)
-        return complaints
+        return violations
 
     def check(self, business: Business) -> list[str]:
         return [

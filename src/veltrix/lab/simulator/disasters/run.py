@@ -1,4 +1,4 @@
-"""A run with a disaster: business under short faults, the disaster, the recovery, and the checks."""
+"""Runs a disaster simulation: sales under short faults, the disaster, the recovery, and the checks."""
 
 from __future__ import annotations
 
@@ -43,22 +43,22 @@ class Disaster(Protocol):
         ...
 
     async def strike(self, business: Business) -> list[str]:
-        """Happen and end. Returns the violations meanwhile."""
+        """Run the disaster from start to end, and return the violations observed during it."""
         ...
 
     async def follow_up(self, business: Business) -> list[str]:
-        """Do what people do once the cluster has caught up, and return the violations."""
+        """Perform the users' actions after the cluster has caught up, and return the violations."""
         ...
 
     def check(self, business: Business) -> list[str]:
-        """Return the violations of its own laws, once all work is done."""
+        """Check the invariants specific to this disaster once all work is done, and return the violations."""
         ...
 
 
 def draw_disaster_plan(
     seed: int, seconds: float, disaster: str, strikes: Sequence[Strike], sites: tuple[tuple[str, float], ...]
 ) -> Plan:
-    """Few of the short faults are kept, so that most customers have bought something before the disaster."""
+    """Plan a disaster run. Only a quarter of the short faults is kept, so that most purchases succeed."""
     random = Chance(seed, "plan").stream("customers")
     times_s = sorted(round(random.uniform(0, seconds), 6) for _ in range(CUSTOMERS))
     kept = [strike for strike in strikes[::4] if strike.fault != RollingUpgrade.name]
@@ -74,7 +74,7 @@ async def run_disaster(
     observer: EngineObserver,
     mailbox: UnreliableMailbox,
 ) -> list[str]:
-    """Return every violation. The disaster strikes after `plan.seconds`."""
+    """Run the plan and return every violation. The disaster strikes after `plan.seconds`."""
     headers = await _start(cluster)
     offers = await publish_offers(cluster, headers)
     at_s = cluster.loop.time() + plan.seconds
@@ -91,32 +91,32 @@ async def run_disaster(
 
     customers = asyncio.gather(*map(serve, plan.visits))
     cluster.buggify.calm = False
-    raging = asyncio.create_task(nemesis.rage())
+    fault_task = asyncio.create_task(nemesis.rage())
     await asyncio.sleep(plan.seconds)
-    raging.cancel()
+    fault_task.cancel()
     await nemesis.heal()
     nemesis.say(plan.disaster)
-    complaints = await disaster.strike(business)
+    violations = await disaster.strike(business)
     nemesis.say("recovery")
     await customers
     hasten_notices(cluster)
-    complaints += await await_convergence(cluster)
-    complaints += await _unfinished_work(cluster, business)
-    complaints += await disaster.follow_up(business)
-    complaints += await await_convergence(cluster)
-    complaints += await _unfinished_work(cluster, business)
-    complaints += disaster.check(business)
-    complaints += await checks.check_run(
+    violations += await await_convergence(cluster)
+    violations += await _unfinished_work(cluster, business)
+    violations += await disaster.follow_up(business)
+    violations += await await_convergence(cluster)
+    violations += await _unfinished_work(cluster, business)
+    violations += disaster.check(business)
+    violations += await checks.check_run(
         cluster, recorder.exchanges, mailbox, observer, disaster.excused_payments
     )
-    return list(dict.fromkeys(complaints))
+    return list(dict.fromkeys(violations))
 
 
 async def _start(cluster: Cluster) -> dict[str, str]:
     """Start the hosts, and return the headers of the organizer's requests."""
-    cluster.shop, shape = Shop(cluster), cluster.chance.stream("hosts")
-    for kind, most in (("registration", 2), ("processing", 2), ("notification", 1)):
-        for number in range(shape.randint(1, most)):
+    cluster.shop, random = Shop(cluster), cluster.chance.stream("hosts")
+    for kind, max_hosts in (("registration", 2), ("processing", 2), ("notification", 1)):
+        for number in range(random.randint(1, max_hosts)):
             host = cluster.add(f"{kind}-{number}", kind)
             host.release = NEW_RELEASE
             cluster.ensure(host)

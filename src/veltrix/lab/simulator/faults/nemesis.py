@@ -1,8 +1,8 @@
-"""The nemesis decides from the seed what fails, when, and for how long.
+"""The nemesis is the simulator's fault injector. It decides from the seed what fails, when, and how long.
 
-Each run enables a random half of the faults, with random frequencies. Every strike has its own number and
-random stream, so leaving one out does not change the others. `calm` ends them all: a core of hosts stays
-healthy from then on, and the others may stay broken.
+Each run enables a random half of the faults, with random frequencies. Every injected fault (strike) has its
+own number and random stream, so omitting one does not change the others. `calm` ends all faults: a core of
+hosts stays healthy from then on, and the others may stay broken.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ __all__ = ["FAULTS", "Fault", "FaultContext"]
 FAULTS: Final[dict[str, type[Fault]]] = {
     fault.name: fault for fault in (*PROCESS_FAULTS, *NETWORK_FAULTS, *SERVER_FAULTS, *LATE_FAULTS)
 }
-"""By name, as stories and scenarios write it."""
+"""The fault classes, by the name used in run logs and scenario files."""
 
 
 MEAN_PAUSE_S: Final = 0.8
@@ -79,7 +79,7 @@ class Nemesis:
 
     @property
     def story(self) -> list[str]:
-        """Return what happened, in order."""
+        """The log of the run's fault events, in order."""
         return self._context.story
 
     async def rage(self) -> None:
@@ -96,9 +96,9 @@ class Nemesis:
                 self._begin(strike)
 
     def _begin(self, strike: Strike) -> None:
-        random = Random(f"{self._streams}/{strike.number}")  # noqa: S311 - to be repeatable is the point
-        happening = FAULTS[strike.fault]().happen(self._context, random)
-        task = asyncio.create_task(happening, name=f"{strike.fault}/{strike.number}")
+        random = Random(f"{self._streams}/{strike.number}")  # noqa: S311 - must be reproducible
+        injection = FAULTS[strike.fault]().happen(self._context, random)
+        task = asyncio.create_task(injection, name=f"{strike.fault}/{strike.number}")
         self._running.add(task)
         task.add_done_callback(self._running.discard)
 
@@ -109,7 +109,7 @@ class Nemesis:
         self._leave_broken(self._random)
 
     def say(self, event: str) -> None:
-        """Add to the story."""
+        """Append an event to `story`."""
         self._context.say(event)
 
     async def heal(self) -> None:
@@ -136,19 +136,19 @@ class Nemesis:
                     self._break(host, random)
 
     def _break(self, host: Host, random: Random) -> None:
-        how = random.choice(["crashed", "paused", "cut", "partly cut", "slow"])
+        failure = random.choice(["crashed", "paused", "cut", "partly cut", "slow"])
         process = self._cluster.ensure(host)
-        if how == "crashed":
+        if failure == "crashed":
             self._cluster.crash(host)
-        elif how == "paused":
+        elif failure == "paused":
             self._cluster.loop.pause(process)
-        elif how == "slow":
+        elif failure == "slow":
             process.step_s = SLOW_STEP_S
         else:
-            others = [name for name in ENGINES if how == "cut" or random.random() < 0.5]
+            others = [name for name in ENGINES if failure == "cut" or random.random() < 0.5]
             if "ledger" in others:
                 others.append("documents")  # they share a database and its connections
             self._cluster.network.cut(host.name, others=others)
-            how = f"cut from {', '.join(others)}"
-        self.broken[host.name] = how
-        self._context.say("stays_broken", f"{host.name} {how}")
+            failure = f"cut from {', '.join(others)}"
+        self.broken[host.name] = failure
+        self._context.say("stays_broken", f"{host.name} {failure}")
