@@ -1,4 +1,4 @@
-"""A seat without a place lapses when its days or its slot are over or cancelled."""
+"""Tracks when waiting tickets lapse, which is when their days or their time slot are over or cancelled."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.policies import UNLIMITED_MS, SalesChannel, offered_until_ms
 
 _QueueEntry = tuple[int, int, str]
-"""When the first waiting seat of an order lapses, the order's arrival number, and its id."""
+"""When the first waiting ticket of an order lapses, the order's arrival number, and its id."""
 
 
 class Lapses:
-    """The times at which seats lapse, for one version of an event.
+    """The times at which tickets lapse, for one version of an event.
 
     The object is only a cache: each result follows from the event and its registrations.
     """
@@ -31,25 +31,28 @@ class Lapses:
             self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
         return self._until_ms[key]
 
-    def seat_until_ms(self, order: Registration, seat: Ticket, channel: SalesChannel) -> int:
-        """An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the
-        last appointment."""
-        until_ms = self.offered_until_ms(seat.kind, channel)
-        if seat.addon:
-            ticket = next(other for other in order.seats if other.number == seat.addon.ticket)
-            return until_ms if seat.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
-        ticket_type = self._spec.category(seat.category)
-        if seat.slot or ticket_type is None or ticket_type.valid_days != ():
+    def seat_until_ms(self, order: Registration, item: Ticket, channel: SalesChannel) -> int:
+        """Return when a ticket or add-on lapses.
+
+        An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the last
+        appointment.
+        """
+        until_ms = self.offered_until_ms(item.kind, channel)
+        if item.addon:
+            ticket = next(other for other in order.seats if other.number == item.addon.ticket)
+            return until_ms if item.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
+        ticket_type = self._spec.category(item.category)
+        if item.slot or ticket_type is None or ticket_type.valid_days != ():
             return until_ms
         appointments_ms = (
             self.offered_until_ms(other.kind, channel)
             for other in order.active_seats()
-            if other.slot and other.addon and other.addon.ticket == seat.number
+            if other.slot and other.addon and other.addon.ticket == item.number
         )
         return max(appointments_ms, default=until_ms)
 
     def waiting_seats(self, order: Registration) -> dict[int, int]:
-        """When each seat on the waitlist lapses, by seat number."""
+        """Return when each waitlisted ticket lapses, by ticket number."""
         return {
             ticket.number: self.seat_until_ms(order, ticket, SalesChannel.WAITLIST)
             for ticket in order.seats
@@ -64,7 +67,7 @@ class Lapses:
                 self._queue = None
 
     def first_lapsed(self, orders: Mapping[str, Registration | None], now_ms: int) -> Registration | None:
-        """The order whose waiting seat lapsed first, if any has lapsed."""
+        """The order whose waiting ticket lapsed first, if any has lapsed."""
         if self._queue is None:
             self._queue = sorted(filter(None, map(self._queue_entry, orders.values())))
         while self._queue and self._queue[0][0] <= now_ms:

@@ -95,7 +95,7 @@ class Addressee:
     """One person who gets a notice, and its kind.
 
     `key_id` names the key of the encrypted payload with their name and address. `recipient` is their keyed
-    e-mail hash. It is None for somebody who got a single seat before rules version 4: only the transfer's
+    e-mail hash. It is None for somebody who got a single ticket before rules version 4: only the transfer's
     notice names them, with the same key.
     """
 
@@ -135,7 +135,7 @@ _ATTENDEE: Final = {
     FactKind.REGISTRATION_RELEASED: NoticeKind.TICKET_WITHDRAWN,
 }
 
-# What the contact learns anew, after the organizer corrected the address or added a ticket.
+# Reasons for which the contact gets the notice of the registration's status again.
 _AS_NEW: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
 _STANDING: Final = {
     RegistrationStatus.CONFIRMED: NoticeKind.CONFIRMED,
@@ -170,7 +170,7 @@ _SILENT: Final = frozenset(
     }
 )
 _WHILE_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
-"""What happens to single dates until all that were booked together are taken."""
+"""Facts that cause no notice when they concern one date of a booking of several dates."""
 _BY_REASON: Final = {kind.spec.reason: kind for kind in NoticeKind if kind.spec.reason}
 _OWED_POTS: Final = (Pot.OWED, Pot.SENDING)
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
@@ -183,7 +183,7 @@ _ADDON: Final = {
     FactKind.ADDON_PROMOTED: NoticeKind.ADDON_PROMOTED,
 }
 
-# What a visitor's order causes without any step of the organizer. Receipts have a limit of their own.
+# Notices that a visitor can trigger without the organizer. Receipts have a separate limit.
 _COMBINABLE: Final = frozenset(
     {
         *_STANDING.values(),
@@ -211,16 +211,18 @@ _ABOUT_DAY: Final = {
 
 
 def addressees(fact: Fact) -> list[Addressee]:
-    """The holders whom this fact alone concerns, each once. If a person occurs twice, the first counts."""
+    """Return the holders to notify of this fact, without duplicates and excluding event-wide notices."""
     registration = fact.registration
     if registration is None:
         return []
     if registration.status is RegistrationStatus.UNVERIFIED:  # the address may be a stranger's
         return list(_unverified(fact, registration))
-    told = _concerned(fact, registration)
-    if _wrote_invoice(registration) and all(each.key_id != registration.box.key_id for each in told):
-        return _once([*told, _contact(NoticeKind.INVOICE, registration)])  # whatever else nobody hears of
-    return told
+    recipients = _concerned(fact, registration)
+    if _wrote_invoice(registration) and all(
+        addressee.key_id != registration.box.key_id for addressee in recipients
+    ):
+        return _once([*recipients, _contact(NoticeKind.INVOICE, registration)])  # even if the fact is silent
+    return recipients
 
 
 def _unverified(fact: Fact, registration: Registration) -> Iterator[Addressee]:
@@ -244,32 +246,37 @@ def buyer_notices(fact: Fact) -> list[BuyerNotice]:
 
 
 def paying_previous_holders(registration: Registration) -> list[Buyer]:
-    """The previous holders who have paid for its present seats."""
+    """Return the previous holders who have paid for the registration's active tickets."""
     account = registration.account
     if account is UNSET or not account.buyers:
         return []
-    seats = {ticket.number for ticket in registration.active_seats()}
-    payments = {funds.payment for funds in account.funds if funds.seat in seats}
+    numbers = {ticket.number for ticket in registration.active_seats()}
+    payments = {funds.payment for funds in account.funds if funds.seat in numbers}
     payers = {payment.payer for payment in account.payments if payment.id in payments}
     return [buyer for buyer in account.buyers if buyer.order in payers]
 
 
 def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) -> dict[str, NoticeKind]:
-    """What each payer is notified of. Refunds are read from the account, as practice has no entries."""
+    """Return the notice kind for each payer.
+
+    Refunds are read from the account, because test mode writes no journal entries.
+    """
     if fact.reason in (AFTER_RESTORE, CHARGEBACK, TEST_PAYMENT):
         return {}
     payers = {payment.id: refund_recipient(registration, account, payment) for payment in account.payments}
     entries = defaultdict[str, list[Entry]](list)
     for entry in fact.entries:
         entries[payers.get(entry.payment, entry.payer)].append(entry)
-    kinds = {payer: kind for payer, own in entries.items() if (kind := _kind_of_change(own))}
+    kinds = {
+        payer: kind for payer, payer_entries in entries.items() if (kind := _kind_of_change(payer_entries))
+    }
     if fact.reason in (REFUND, REFUND_FAILED) and account.refunds:
         kinds |= {payers[part.payment]: _BY_REASON[fact.reason] for part in account.refunds[-1].parts}
     return kinds
 
 
 def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
-    """The most important net change of one payer's money; None if it only pays for other seats now.
+    """The most important net change of one payer's money; None if it only pays for other tickets now.
 
     What a provider owes is not announced, because the refund and its notice follow at once.
     """
@@ -294,8 +301,9 @@ def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
 
 
 def _is_others_payment(fact: Fact, account: Account) -> bool:
-    """Whether the fact records only money of previous holders. What pays for the seats concerns their holder
-    too."""
+    """Whether the fact records only payments of previous holders that do not affect the ticket prices
+    paid.
+    """
     return (
         fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED
         and bool(fact.entries)
@@ -307,7 +315,7 @@ def _is_others_payment(fact: Fact, account: Account) -> bool:
 
 
 def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
-    """Where several people have paid, the holder gets no notice of what concerns only the others' money."""
+    """Return the holders to notify, omitting the current holder if only other payers' money is affected."""
     if fact.reason == DAY_REFUND:
         return everyone(registration, NoticeKind.DAY_CANCELLED)
     account = registration.account
@@ -332,7 +340,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if is_undone and registration.payment_state() is not PaymentState.DUE:
         return []  # such as a sale at the door that is undone
     if fact.reason == INVOICE_ISSUED and not _wrote_invoice(registration):
-        return []  # it is that of whoever passed the registration on
+        return []  # the invoice belongs to a previous holder
     if fact.reason in _BY_REASON:
         return [_contact(_BY_REASON[fact.reason], registration)]
     if fact.reason == DATE_CHANGED:
@@ -351,21 +359,21 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK, MAILBOX_VERIFIED, SUSPICIOUS):
         if registration.status is not RegistrationStatus.HELD:
             return []  # only an add-on is held
-        kind = NoticeKind.HELD  # it says until when, and not that there is more time
+        kind = NoticeKind.HELD  # states the deadline without announcing an extension
     if fact.reason == DRAWN and drawn_place(registration):
         kind = _DRAW_RESULTS.get(kind, kind)
-    told = [_contact(kind, registration)]
+    recipients = [_contact(kind, registration)]
     if any(ticket.box is not None for ticket in registration.seats) and registration.status not in UNDECIDED:
-        told.extend(_attendees(fact, registration))
-        return _once(told)
-    return told
+        recipients.extend(_attendees(fact, registration))
+        return _once(recipients)
+    return recipients
 
 
 def _as_new(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
         return []  # it has no tickets; the job of the correction mails the link
-    friends = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
-    return _once([_contact(_STANDING[registration.status], registration), *friends])
+    attendees = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
+    return _once([_contact(_STANDING[registration.status], registration), *attendees])
 
 
 def with_new_codes(fact: Fact) -> list[Ticket]:
@@ -378,9 +386,10 @@ def with_new_codes(fact: Fact) -> list[Ticket]:
 
 
 def fan_out(fact: Fact) -> NoticeKind | None:
-    """The notice that its whole `audience` at the event gets because of this fact, if any.
+    """Return the notice that the event's whole audience gets because of this fact, if any.
 
-    For a changed event, only if time or place changed: the fact's `reason` names the changed fields.
+    A change of the event is announced only if its time or place changed. The fact's `reason` lists the
+    changed fields.
     """
     if fact.kind in _ABOUT_DAY:
         has_days = fact.event_after is not None and fact.event_after.spec.days
@@ -391,8 +400,8 @@ def fan_out(fact: Fact) -> NoticeKind | None:
         return NoticeKind.APPLICATION_LAPSED
     series = None if fact.event_after is None else fact.event_after.spec.series
     if fact.kind is FactKind.EVENT_CANCELLED:
-        told = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
-        return None if told else NoticeKind.EVENT_CANCELLED
+        is_announced_by_series = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
+        return None if is_announced_by_series else NoticeKind.EVENT_CANCELLED
     if fact.kind is not FactKind.EVENT_CHANGED or fact.event_after is None:
         return None
     if series is not None and series.told is not None:
@@ -427,8 +436,11 @@ def only_moved_rows(fact: Fact) -> set[str]:
 
 
 def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
-    """A notice about a day is for those with a ticket for it. Whoever pays less because it is cancelled gets
-    theirs with that change, so that it has the amount and the corrected invoice."""
+    """Whether the registration gets the event-wide notice of this fact.
+
+    A notice about a day goes to holders of a ticket for that day. Holders whose price is reduced are notified
+    with the reduction instead, so that their notice has the amount and the corrected invoice.
+    """
     spec = None if fact.event_after is None else fact.event_after.spec
     day = None if spec is None else day_of(fact, spec)
     if rows := only_moved_rows(fact):
@@ -474,7 +486,7 @@ def delays_payment_request(fact: Fact) -> bool:
 
 
 def drawn_place(registration: Registration) -> int:
-    """0 unless a draw has given it one."""
+    """Return the registration's place in the draw, or 0 if it has none."""
     return (registration.entry.place or 0) if registration.entry else 0
 
 
@@ -525,13 +537,15 @@ def awaits_transfer(registration: Registration) -> bool:
 
 
 def thread_of(order: str) -> str:
-    """What joins the mails of an order: the id of the registration with which it began. If it began with a
-    booking or a ticket transfer, no registration has this id."""
+    """Return the mail thread id of an order, which is the id of its first registration.
+
+    If the order began with a booking or a ticket transfer, no registration has this id.
+    """
     return REGISTRATION + order.removeprefix(ORDER)
 
 
 def was_paid(registration: Registration) -> bool:
-    """Whether real money has arrived for it, even if that was refunded since."""
+    """Whether real money has arrived for the registration, even if that was refunded since."""
     account, payment = registration.account, registration.payment
     return not registration.is_practice and bool(
         (account and account.payments) or (payment and payment.paid_minor)
@@ -569,11 +583,11 @@ def is_receipt(kind: str, fact: Fact) -> bool:
 def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     """Everyone who belongs to a registration: its contact, and the attendees with their own data. The
     attendees of an application or an entry do not know of it."""
-    told = [_contact(kind, registration)]
+    recipients = [_contact(kind, registration)]
     if registration.status in UNDECIDED:
-        return told
-    told.extend(_attendee(kind, registration, ticket) for ticket in registration.seats if ticket.active)
-    return _once(each for each in told if each.key_id)
+        return recipients
+    recipients.extend(_attendee(kind, registration, ticket) for ticket in registration.seats if ticket.active)
+    return _once(addressee for addressee in recipients if addressee.key_id)
 
 
 def erased(fact: Fact) -> tuple[str, str] | None:
@@ -585,7 +599,10 @@ def erased(fact: Fact) -> tuple[str, str] | None:
 
 
 def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
-    """The new holder comes first: someone who transfers to themselves gets the new link and codes."""
+    """Yield the addressees of a ticket transfer.
+
+    The new holder comes first, so that someone who transfers to themselves gets the new link and codes.
+    """
     before = fact.previous
     if fact.seat is None:
         yield _contact(NoticeKind.RECEIVED, after)
@@ -630,7 +647,7 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
         kind = _ATTENDEE.get(fact.kind)
     # A hold lasts minutes while the contact decides or pays online. Guests hear of what is confirmed.
     payment = registration.payment
-    brief = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
+    is_brief_hold = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
         registration.status is RegistrationStatus.HELD or fact.kind in _HOLD_ENDED
     )
     expired = _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
@@ -643,7 +660,7 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
         tickets.update(dict(registration.spots().items() - fact.previous.spots().items()))
     for seat in registration.seats:
-        if seat.box is None or (brief and seat.person is not UNSET):
+        if seat.box is None or (is_brief_hold and seat.person is not UNSET):
             continue
         if seat.number in expired:
             yield _attendee(NoticeKind.ADDON_EXPIRED, registration, seat)
@@ -669,15 +686,15 @@ def _attendee(kind: NoticeKind, registration: Registration, ticket: Ticket) -> A
     return Addressee(kind, registration, ticket.box.key_id if ticket.box is not None else "", person)
 
 
-def _once(told: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:
+def _once(recipients: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:
     """Drops entries whose key or recipient occurred before."""
     seen: set[str] = set()
-    kept: list[Addressee] = []
-    for each in told:
-        if each.key_id in seen or (each.recipient is not None and each.recipient in seen):
+    unique: list[Addressee] = []
+    for addressee in recipients:
+        if addressee.key_id in seen or (addressee.recipient is not None and addressee.recipient in seen):
             continue
-        seen.add(each.key_id)
-        if each.recipient is not None:
-            seen.add(each.recipient)
-        kept.append(each)
-    return kept
+        seen.add(addressee.key_id)
+        if addressee.recipient is not None:
+            seen.add(addressee.recipient)
+        unique.append(addressee)
+    return unique

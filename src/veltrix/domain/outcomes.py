@@ -97,7 +97,7 @@ ENTRY_REFUSALS: Final = (
     Refusal.FULL,
     Refusal.WAITLIST_FULL,
 )
-"""Why confirming its address may not let an entry in."""
+"""The reasons for which a draw entry can be refused when its address is confirmed."""
 
 
 class Outcome(StrEnum):
@@ -116,7 +116,7 @@ class Outcome(StrEnum):
 
 
 KEY_SEPARATOR: Final = ","
-"""Between the key ids of a decision with several unused payloads."""
+"""Separates the key ids of a decision with several unused payloads."""
 
 
 def split_keys(key_id: str | None) -> list[str]:

@@ -1,4 +1,4 @@
-"""Passes (`Pass` in stored data): tickets for several visits to occurrences of a series, chosen later.
+"""Passes (`card` in stored data): tickets for several visits to occurrences of a series, chosen later.
 
 The event that sells a pass counts its visits. Each visit is a registration of its own, see `PassVisit`.
 """
@@ -50,7 +50,7 @@ def visits_left(spec: EventSpec, registration: Registration) -> int:
 
 
 def pass_ids(registration: Registration) -> tuple[str, ...]:
-    """The registrations that the used visits of this one's passes may name as their pass."""
+    """Return the registration ids by which used visits may refer to this registration's passes."""
     return registration.id, *(state_of(registration).booked_with or ())
 
 
@@ -117,7 +117,7 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 
 
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
-    """The seats after a withdrawal: the fee is the price of the used visits, as far as it was paid."""
+    """The tickets after a withdrawal: the fee is the price of the used visits, as far as it was paid."""
     used, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
     left_minor = registration.spendable_minor()
     tickets = list(registration.seats)
@@ -149,15 +149,15 @@ def is_late(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
     """Until when cancelling returns the visit to its pass; 0 if it never does. See `is_late`."""
-    own = (
+    purchase_terms = (
         ()
         if registration.payment is UNSET or registration.payment.promised is UNSET
         else registration.payment.promised
     )
-    edges = {spec.starts_ms(), *(step.until_ms for step in (*promised_now(spec), *own))}
+    deadlines = {spec.starts_ms(), *(step.until_ms for step in (*promised_now(spec), *purchase_terms))}
     if spec.full_refund is not None:
-        edges.add(spec.full_refund.until_ms)
-    return max((at_ms for at_ms in edges if not is_late(spec, registration, at_ms - 1)), default=0)
+        deadlines.add(spec.full_refund.until_ms)
+    return max((at_ms for at_ms in deadlines if not is_late(spec, registration, at_ms - 1)), default=0)
 
 
 def has_visit(registration: Registration) -> bool:

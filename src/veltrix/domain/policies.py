@@ -1,6 +1,6 @@
 """Which sales policies each channel may override, and until when it offers a ticket.
 
-A fact is no policy, so nobody overrides it: a cancelled day or slot, a full pool, a seat that is taken.
+No channel can override a cancelled day or slot, a full pool or a taken seat.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Policy(StrEnum):
     EVENT_WINDOW = auto()
     CATEGORY_WINDOW = auto()
     WITHDRAWAL = auto()
-    """The organizer has not taken the category off sale."""
+    """The organizer has not taken the ticket type off sale."""
     ACCESS_CODE = auto()
     INVITATION = auto()
     SELECTION = auto()
@@ -88,7 +88,7 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
 
 
 def is_offered(spec: EventSpec, category: TicketType, now_ms: int, channel: SalesChannel) -> bool:
-    """Whether the channel sells the category now, apart from codes, slots and free seats."""
+    """Whether the channel sells the ticket type now, apart from codes, slots and free seats."""
     return is_in_window(category, now_ms, channel) and now_ms < offered_until_ms(spec, category.key, channel)
 
 
@@ -101,8 +101,10 @@ def is_in_window(ticket_type: TicketType, now_ms: int, channel: SalesChannel) ->
 
 
 def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
-    """Until when its slot or its days let a seat of this kind (`Seat.kind`) gain a place. With
-    `all_day`, a slot stands for its whole day."""
+    """Return until when a ticket of this kind (`Ticket.kind`) is offered, given its slot or days.
+
+    With `all_day`, a slot counts as its whole day.
+    """
     key, slot_key = split_seat_kind(kind)
     slot = find_slot(spec, slot_key)
     if slot and (slot.is_closed or not all_day):

@@ -129,7 +129,10 @@ NEW_QUESTION_KINDS: Final = {QuestionKind.YES_NO: 12, QuestionKind.FILE: 12}
 
 @unique
 class Fix(Enum):
-    """Another result for the same command, `since` a version. `veltrix doctor` shows the `summary`."""
+    """A change in how existing commands are decided, from version `since`.
+
+    `veltrix doctor` shows `summary`.
+    """
 
     TRANSFER_KEEPS_VISIT = 12, "transferred tickets that name their pass"
     DRAW_PROVES_WINNERS = 12, "draws that prove their winners"

@@ -58,7 +58,7 @@ class Pool:
     capacity: int
     taken: int = 0
     written: tuple[int, int] | None = field(default=None, compare=False, repr=False)
-    """Both numbers as they last went to the ledger."""
+    """The capacity and the taken seats as last written to the ledger."""
 
     @property
     def free(self) -> int:
@@ -72,7 +72,7 @@ class Pool:
 
 
 class _FreeSeats(dict[str, int]):
-    """Looks a slot up only when it is needed, because an event may have thousands."""
+    """Free seats by pool. Slots are looked up lazily, because an event may have thousands."""
 
     pools: dict[str, Pool]
 
@@ -92,13 +92,13 @@ class Person:
 class EventState:
     """An event and its loaded parts.
 
-    `registrations` holds all that wait (`stays_loaded`) and those that the batch touches, which
-    `touched` names; None means that a registration does not exist. `people` and `seat_owners` hold what the
-    batch touches, and `pools_dropped` the pools that it removed from a draft. `whole`: the event was created
-    in this batch, so everything about it is here, and nothing can be loaded. `changed` has the registrations
-    that changed since the ledger's last changes were collected. `settled`: no waitlisted party is due a seat,
-    and none will be before a seat becomes free or the event changes. Parties that join the waitlist later go
-    behind others or do not fit.
+    - `registrations` holds the waiting ones (`stays_loaded`) and those `touched` by the batch, or None for an
+      id that does not exist.
+    - `people` and `seat_owners` (registration ids by ticket number) hold what the batch touches.
+    - `pools_dropped` holds the pools that the batch removed from a draft.
+    - `changed` holds the registrations changed since changes were last collected for the ledger.
+    - `whole` means that the event was created in this batch, so nothing needs loading.
+    - `settled` means that no promotion is due until a seat becomes free or the event changes.
     """
 
     event: Event
@@ -118,9 +118,9 @@ class EventState:
     """Unpaid tickets by the hashes in their `Origin`. The ledger stores only their sum, and counts them anew
     when it loads the event."""
     entries: Entries = field(default_factory=Entries)
-    """Complete only while the event has a pending draw."""
+    """The draw entries, which are complete only while the event has a pending draw."""
     occupancy: Occupancy | None = field(default=None, compare=False)
-    """None without a seating plan."""
+    """The taken reserved seats, or None without a seating plan."""
     _needs: dict[tuple[str, ...], Need] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
@@ -130,12 +130,12 @@ class EventState:
         self.lapses = Lapses(self.event.spec)
 
     def first_lapsed(self, now_ms: int) -> Registration | None:
-        """The next order with a seat that waits in vain."""
+        """Return the next order with a waitlisted ticket whose days or slot are over or cancelled."""
         return self.lapses.first_lapsed(self.registrations, now_ms)
 
     @property
     def locked(self) -> frozenset[str]:
-        """The categories that can only be had with a code; "" stands for the whole event."""
+        """The ticket types that require an access code; "" stands for the whole event."""
         if self._locked is None:
             self._locked = locked_categories(self.event.spec)
         return self._locked
@@ -149,7 +149,7 @@ class EventState:
         return () if self.occupancy is None else self.occupancy.taken
 
     def occupy(self, seats: Iterable[str]) -> None:
-        """Set up the event's seating plan, with these spots taken."""
+        """Set up the event's seating plan, with these seats taken."""
         hall = hall_of(self.event.spec)
         self.occupancy = None if hall is None else Occupancy(hall, seats)
 
@@ -164,16 +164,18 @@ class EventState:
         return len(self.pools) > len(self.event.spec.pools)
 
     def person(self, person: str) -> Person:
-        """What a person has here; the people of a command are loaded before it is decided."""
-        has = self.people.get(person)
-        if has is None:
-            assert self.whole, "whom a command concerns is loaded before it is decided"
-            has = self.people[person] = Person()
-        return has
+        """Return one person's counts of registrations and tickets, which must have been loaded."""
+        holdings = self.people.get(person)
+        if holdings is None:
+            assert self.whole, "a command's people are loaded before it is decided"
+            holdings = self.people[person] = Person()
+        return holdings
 
     def need_of(self, categories: tuple[str, ...]) -> Need:
-        """How many seats of each pool these kinds of seat (`Ticket.kind`) need. Cached, because most parties in
-        a rush are alike."""
+        """Return the seats of each pool that tickets of these kinds (`Ticket.kind`) need.
+
+        The result is cached, because most parties in a rush are alike.
+        """
         need = self._needs.get(categories)
         if need is None:
             if len(self._needs) >= limits.NEEDS_REMEMBERED:
@@ -200,20 +202,20 @@ class EventState:
 
     def line_up(self, registrations: list[Registration]) -> None:
         """Add the ledger's waitlisted registrations, of which there may be very many."""
-        alike: dict[tuple[str, ...], list[tuple[int, str]]] = {}
-        for each in registrations:
-            self.registrations[each.id] = each
-            categories = tuple([ticket.kind for ticket in each.seats if ticket.has_place])
-            alike.setdefault(categories, []).append((each.arrival, each.id))
-        for categories, places in alike.items():
-            self.waiting.add_alike(self.need_of(categories), places)
+        by_kinds: dict[tuple[str, ...], list[tuple[int, str]]] = {}
+        for registration in registrations:
+            self.registrations[registration.id] = registration
+            kinds = tuple([ticket.kind for ticket in registration.seats if ticket.has_place])
+            by_kinds.setdefault(kinds, []).append((registration.arrival, registration.id))
+        for kinds, places in by_kinds.items():
+            self.waiting.add_alike(self.need_of(kinds), places)
 
     def line_up_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
-        for each in registrations:
-            self.registrations[each.id] = each
-            for ticket in each.seats:
-                _count_waiting(self, each, ticket, +1)
+        for registration in registrations:
+            self.registrations[registration.id] = registration
+            for ticket in registration.seats:
+                _count_waiting(self, registration, ticket, +1)
 
     def add_entries(self, registrations: list[Registration]) -> None:
         """Add the entries among these registrations from the ledger."""
@@ -311,7 +313,7 @@ def stays_loaded(registration: Registration) -> bool:
 
 
 def need_of(spec: EventSpec, categories: tuple[str, ...]) -> Need:
-    """How many seats of each pool these categories need."""
+    """How many seats of each pool tickets of these kinds need."""
     counts: dict[str, int] = {}
     for key, slot in map(split_seat_kind, categories):
         ticket_type = spec.category(key)
@@ -340,9 +342,9 @@ def evolve(state: PartitionState, fact: Fact) -> None:
     elif fact.kind is FactKind.RULES_ADOPTED:
         assert fact.rules_version is not None
         state.rules_version = fact.rules_version
-        for known in state.events.values():
-            if known is not None:
-                known.settled = False  # the new rules may give a seat to somebody who waits
+        for event_state in state.events.values():
+            if event_state is not None:
+                event_state.settled = False  # the new rules may give a seat to somebody who waits
 
 
 def _count_turned_away(state: PartitionState, refused: Registration) -> EventState:
@@ -365,26 +367,28 @@ def _put_restore(state: PartitionState, fact: Fact) -> EventState:
 
 
 def _put_event(state: PartitionState, event: Event) -> EventState:
-    known, capacities = state.events.get(event.id), pool_capacities(event.spec)
-    if known is None:
-        known = EventState(event, {key: Pool(capacity) for key, capacity in capacities.items()}, whole=True)
-        known.occupy(())
-        state.events[event.id] = known
+    event_state, capacities = state.events.get(event.id), pool_capacities(event.spec)
+    if event_state is None:
+        event_state = EventState(
+            event, {key: Pool(capacity) for key, capacity in capacities.items()}, whole=True
+        )
+        event_state.occupy(())
+        state.events[event.id] = event_state
         state.touched.add(event.id)
         state.slugs[event.organizer, event.spec.slug] = event.id
-        return known
-    before = known.event
-    known.change(event)
+        return event_state
+    before = event_state.event
+    event_state.change(event)
     if event.spec.hall != before.spec.hall:
-        known.occupy(known.taken_spots)
+        event_state.occupy(event_state.taken_spots)
     if event.spec.slug != before.spec.slug:
         state.slugs[event.organizer, before.spec.slug] = None
     for key, capacity in capacities.items():
-        known.pools.setdefault(key, Pool(capacity)).capacity = capacity
-    for key in known.pools.keys() - capacities.keys():
-        del known.pools[key]  # only drafts can lose a pool, and they have no seats
-        known.pools_dropped.add(key)
-    return known
+        event_state.pools.setdefault(key, Pool(capacity)).capacity = capacity
+    for key in event_state.pools.keys() - capacities.keys():
+        del event_state.pools[key]  # only drafts can lose a pool, and they have no seats
+        event_state.pools_dropped.add(key)
+    return event_state
 
 
 def put_registration(event: EventState, new: Registration) -> None:

@@ -1,4 +1,4 @@
-"""The order of an event's waitlist. `seating.py` decides who on it gets free seats."""
+"""The order of an event's waitlist. `promotion.py` decides who on it gets free seats."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ Need = tuple[tuple[str, int], ...]
 """What a party takes from each pool, sorted by pool: `(("main", 2), ("vegetarian", 1))`."""
 
 
-def addon_key(registration: str, seat: int) -> str:
-    """The name of a waiting add-on in the line. Names sort by seat."""
-    return f"{registration}/{seat:010d}"
+def addon_key(registration: str, number: int) -> str:
+    """Return the waitlist key of an add-on. The keys of one registration sort by number."""
+    return f"{registration}/{number:010d}"
 
 
 def split_key(key: str) -> tuple[str, int | None]:
-    """The registration in a name, and the seat if it is that of an add-on."""
-    registration, slash, seat = key.partition("/")
-    return registration, int(seat) if slash else None
+    """Split a waitlist key into the registration id and the add-on's number, if any."""
+    registration, slash, number = key.partition("/")
+    return registration, int(number) if slash else None
 
 
 class WaitingLine:
@@ -61,7 +61,6 @@ class WaitingLine:
         self.add(addon_key(registration, seat), arrival, need)
 
     def remove_addon(self, registration: str, seat: int, arrival: int) -> None:
-        """Remove an add-on."""
         key = addon_key(registration, seat)
         self.addons -= 1
         self._addons[self._needs[key]] -= 1
@@ -78,7 +77,6 @@ class WaitingLine:
             self._per_pool[pool] = self._per_pool.get(pool, 0) + len(places)
 
     def remove(self, registration: str, arrival: int) -> None:
-        """Remove a party."""
         need = self._needs.pop(registration)
         self.parties -= 1
         line = self._by_need[need]

@@ -1,4 +1,8 @@
-"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist."""
+"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist.
+
+A party is the tickets of one registration, and its `Need` is the number of seats that it takes from each
+pool.
+"""
 
 from __future__ import annotations
 
@@ -78,11 +82,11 @@ def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
 
     Pools that limit only some of the tickets of another one are not counted again.
     """
-    left = [set(pools) for pools in tickets]
-    while any(left):
-        (pool, _), *_ = Counter(pool for pools in left for pool in sorted(pools)).most_common(1)
+    uncovered = [set(pools) for pools in tickets]
+    while any(uncovered):
+        (pool, _), *_ = Counter(pool for pools in uncovered for pool in sorted(pools)).most_common(1)
         yield pool
-        left = [pools for pools in left if pool not in pools]
+        uncovered = [pools for pools in uncovered if pool not in pools]
 
 
 def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
@@ -172,7 +176,9 @@ def first_hold_s(event: EventState, registration: Registration, *, promoted: boo
 
 
 def _is_arranged(registration: Registration) -> bool:
-    """Whether it was made with an arrangement. What is added to it later cannot make it expire."""
+    """Whether the order was placed with a payment arrangement, so that later additions cannot make it
+    expire.
+    """
     return bool(registration.seats) and registration.seats[0].arranged is not UNSET
 
 
@@ -237,7 +243,7 @@ def promotions(
         waiting = latest.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         if seats_on_cancelled_days(event.event.spec, waiting):
-            fitting.remove(need)  # its line moves on when the day's job has cancelled these seats
+            fitting.remove(need)  # its line moves on when the day's job has cancelled these tickets
             continue
         skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
@@ -302,7 +308,7 @@ def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waite
 
 
 def _days_to_pay(event: EventState, registration: Registration) -> int | None:
-    """Approved applicants and winners of a draw get days, whatever their way to pay."""
+    """Return the days that an approved applicant or a draw winner has to pay by any method, else None."""
     spec = event.event.spec
     if registration.approved:
         return spec.approval_days
@@ -312,7 +318,7 @@ def _days_to_pay(event: EventState, registration: Registration) -> int | None:
 
 
 def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
-    """The time to pay ends before the event, if that is still to come."""
+    """Return the payment deadline, which is no later than the start of an upcoming event."""
     until_ms, starts_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000, event.event.spec.starts_ms()
     return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
 

@@ -129,7 +129,7 @@ class DoorLinkOut(msgspec.Struct):
 
     @property
     def creator_name(self) -> str | None:
-        """None for a key without a name, whose id is in `made_by`."""
+        """The name of the link's creator, or None if it is unknown or an unnamed API key."""
         return None if self.made_by is None or self.made_by.startswith(KEY) else self.made_by
 
 
@@ -335,7 +335,7 @@ class DoorAccess:
             await self.devices.update(organizer, device.id, _revoked, self._ports.clock.now_ms())
 
     async def dates_of(self, organizer: str, series_id: str) -> list[Occurrence]:
-        """The dates that a link for this series opens, the earliest first. Cancelled ones have refunds."""
+        """Return the dates that a series link opens, earliest first, including cancelled ones for refunds."""
         series = await self._series.get_cached(organizer, series_id) if series_id else None
         dates = [date for date in series.dates if date.event] if series else []
         return sorted(dates, key=lambda date: date.starts)
@@ -351,7 +351,7 @@ class DoorAccess:
         return link if await self._valid([link]) else None
 
     async def _valid(self, links: Iterable[Record[DoorLink]]) -> list[Record[DoorLink]]:
-        """The links that have not expired. All get the expiry that their event's present time gives them."""
+        """Return the unexpired links, after updating the expiry of those that follow their event's time."""
         valid = []
         for link in links:
             with suppress(Problem):  # the event was deleted
@@ -365,7 +365,7 @@ class DoorAccess:
         return valid
 
     async def _following_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
-        """A link for a series follows only the dates that it was created for."""
+        """Return a link's expiry by its event's current time. Dates added to a series later do not count."""
         spec = spanning(event.spec)
         ends_ms = [
             instant_ms(date.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
@@ -392,7 +392,10 @@ class DoorAccess:
         ]
 
     async def keep_links(self, event: Event, ends_ms: int) -> None:
-        """Store the following links long enough for a new end. Harmless if the event then does not move."""
+        """Extend the retention of the event's links to cover a new end.
+
+        Harmless if the event does not move.
+        """
         for link in await self.following_links(event):
             link.value.follows_event = True
             await self.links.change(
@@ -530,7 +533,7 @@ class DoorAccess:
         await self.conflicts.add(record)
 
     async def _attendee_names(self, registration_ids: Iterable[str]) -> dict[int, str]:
-        """The attendee names of these registrations, by seat number."""
+        """The attendee names of these registrations, by ticket number."""
         queries = self._ports.queries
         registrations = [
             registration
@@ -564,7 +567,7 @@ class DoorAccess:
 
 
 def _follows(link: DoorLink, event: Event) -> bool:
-    """An older link follows its event if it has the default expiry."""
+    """Whether the link's expiry moves with its event. Older links do so if they have the default expiry."""
     if link.follows_event is None:
         return link.until_ms - _AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
     return link.follows_event

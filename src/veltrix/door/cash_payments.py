@@ -143,7 +143,7 @@ class DoorPaymentOperations:
         return json_response(_payment_out(event, updated), headers=[REPLAYED] if settled.replayed else [])
 
     async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:
-        """Every helper corrects their own mistake. Handing back another device's money is a refund."""
+        """Whether the caller may reverse the last payment. Reversing another device's needs refund rights."""
         rights = await self._access.rights(key)
         if rights.may_refund and rights.admits_sold(event.spec, registration, registration.tickets()):
             return True

@@ -131,8 +131,11 @@ class CheckInOperations:
     async def _verify_ticket(
         self, request: HttpRequest, cached_event: CachedEvent, body: CheckInBody
     ) -> TicketClaim:
-        """The scanned seat and its holder version. Raises `Problem` invalid_ticket, which names the other
-        event if the ticket is for one of the same organizer."""
+        """Return the scanned ticket's number and holder version.
+
+        Raises `Problem` invalid_ticket, which names the other event if the ticket is for one of the same
+        organizer.
+        """
         if body.ticket is UNSET:
             require_scope(request.key, Scope.DOOR)  # other scopes must present the ticket code
             assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
@@ -185,7 +188,7 @@ def _add_earlier_check_in(problem: Problem) -> None:
     """Add the time and device of the earlier check-in to the problem, and rewrite the explanation's
     milliseconds as RFC 3339."""
     match = _EARLIER_CHECK_IN.fullmatch(problem.members["explanation"])
-    assert match is not None, "the rules say it like this"
+    assert match is not None, "the check-in rule uses this format"
     time = format_timestamp(int(match.group(2)))
     problem.members["checked_in"] = EarlierCheckIn(time, match.group(1) or "")
     problem.members["explanation"] = f"checked in at {time}"

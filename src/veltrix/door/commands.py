@@ -51,7 +51,7 @@ _Result = TypeVar("_Result")
 
 
 def registration_after(settled: DecidedCommand) -> Registration | None:
-    """None if the command changed nothing."""
+    """Return the registration after the command, or None if the command changed nothing."""
     return None if settled.own is None else settled.own.fact.registration
 
 
@@ -66,7 +66,7 @@ def ignoring(*refusals: Refusal) -> Iterator[None]:
 
 @dataclass(slots=True)
 class DoorCommands:
-    """A retry must have the same `body`. Every method raises `Problem` for a refusal."""
+    """Submits the commands of one request. A retry must have the same `body`. Refusals raise `Problem`."""
 
     submitter: CommandSubmitter
     request: HttpRequest
@@ -114,7 +114,10 @@ class DoorCommands:
         return settled
 
     async def new_order(self, tickets: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
-        """Without an address, each sale is a distinct person."""
+        """Build the `Register` command for a sale.
+
+        Without an address, each sale counts as a distinct person.
+        """
         event, spec, register_id = self.entry.event, self.entry.event.spec, self.command_id("register")
         language = language_of(spec.title.default)
         name = name.strip() or texts(language, "documents")["door"]["nameless"]
@@ -123,8 +126,8 @@ class DoorCommands:
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
-        categories = tuple(ticket.category for ticket in tickets)
-        order = Register(person_hash, box, categories, spec.form.version, None, Source.ORGANIZER)
+        type_keys = tuple(ticket.category for ticket in tickets)
+        order = Register(person_hash, box, type_keys, spec.form.version, None, Source.ORGANIZER)
         addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
         order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
         slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
@@ -136,7 +139,7 @@ class DoorCommands:
         return order
 
     async def register(self, order: Register, paid_by: MoneySource | None) -> Registration:
-        """Submit the order, and whatever its decision leaves to do: nobody at the door waits or is held."""
+        """Submit the order, then pay or confirm it. A waitlisted order is cancelled and reported as full."""
         registration = registration_after(await self.submit("register", order))
         assert registration is not None, "a registration has its fact"
         if registration.status is RegistrationStatus.WAITLISTED:
@@ -174,7 +177,7 @@ class DoorCommands:
     async def check_in(
         self, registration: Registration, index: int, list_key: str | None, *, undo: bool = False
     ) -> DecidedCommand:
-        """Check in the ticket at this index of the seats, or undo that."""
+        """Check in the ticket at this index of `registration.seats`, or undo that."""
         caller, ticket = self.request.organizer_key.id, registration.seats[index]
         scan = CheckIn(ticket.number, ticket.holder, self.scan_id, undo=undo, list_key=list_key or UNSET)
         if not undo and not caller.startswith(KEY):

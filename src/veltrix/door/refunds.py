@@ -85,7 +85,7 @@ class DoorRefundOperations:
         if not rights.admits_sold(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
         group = registration.group_of(ticket)
-        seats = tuple(ticket.number for member in group for ticket in with_addons(registration, member))
+        numbers = tuple(ticket.number for member in group for ticket in with_addons(registration, member))
         is_valid = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
@@ -93,22 +93,24 @@ class DoorRefundOperations:
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
         recorded = await self._recorded(commands)
-        is_paid_here = _refundable(_without(event, registration, seats) if is_valid else registration, seats)
-        if not (is_paid_here or recorded or await self._kept_whole_price(commands, seats)):
+        is_paid_here = _refundable(
+            _without(event, registration, numbers) if is_valid else registration, numbers
+        )
+        if not (is_paid_here or recorded or await self._kept_whole_price(commands, numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         has_terms = await self._submitter.gateway.has_rules(entry.partition, Fix.DOOR_KEEPS_FEES.since)
         returned_ms = self._clock.now_ms() if has_terms else None
         amounts = _refundable(
-            _without(event, registration, seats, returned_ms) if is_valid else registration, seats
+            _without(event, registration, numbers, returned_ms) if is_valid else registration, numbers
         )
         if not body.dry_run:
             if is_valid and not recorded:
                 cancel = Cancel(registration.id, ticket.number, returned=has_terms or UNSET)
                 registration = registration_after(await commands.submit("cancel", cancel)) or registration
-            amounts = recorded | _refundable(registration, seats)
-            if not (amounts or await self._kept_whole_price(commands, seats)):
+            amounts = recorded | _refundable(registration, numbers)
+            if not (amounts or await self._kept_whole_price(commands, numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
-            await _record(commands, registration, seats, amounts)
+            await _record(commands, registration, numbers, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
         return commands.respond(
             DoorRefundOut(registration.id, ticket.category, ticket.currency, cash_minor, terminal_minor)
@@ -124,8 +126,8 @@ class DoorRefundOperations:
                     return registration, ticket
         raise Problem(Refusal.TICKET_REPLACED.value)
 
-    async def _kept_whole_price(self, commands: DoorCommands, seats: tuple[int, ...]) -> bool:
-        """Whether this request cancelled the seats, and a fee or a lost discount left nothing to refund."""
+    async def _kept_whole_price(self, commands: DoorCommands, numbers: tuple[int, ...]) -> bool:
+        """Whether this request cancelled the tickets, and a fee or a lost discount left nothing to refund."""
         decision, numbered = await self._queries.decision(commands.command_id("cancel")) or (None, None)
         if (
             not (decision and numbered)
@@ -133,7 +135,7 @@ class DoorRefundOperations:
             or not (after := numbered.fact.registration)
         ):
             return False
-        return statement_of(commands.entry.event, after).paid_minor > 0 and not _refundable(after, seats)
+        return statement_of(commands.entry.event, after).paid_minor > 0 and not _refundable(after, numbers)
 
     async def _recorded(self, commands: DoorCommands) -> Counter[MoneySource]:
         """What earlier attempts of this request have refunded."""
@@ -147,7 +149,10 @@ class DoorRefundOperations:
 
 
 async def _record(
-    commands: DoorCommands, registration: Registration, seats: tuple[int, ...], amounts: Counter[MoneySource]
+    commands: DoorCommands,
+    registration: Registration,
+    numbers: tuple[int, ...],
+    amounts: Counter[MoneySource],
 ) -> None:
     payments = bookkeeper_of(registration).payments.values()
     for source, amount_minor in amounts.items():
@@ -157,34 +162,34 @@ async def _record(
             amount_minor,
             source,
             payments=tuple(payment.id for payment in payments if payment.source is source),
-            only_seats=seats,
+            only_seats=numbers,
             device=await commands.device(),
         )
         await commands.submit(source, refund)
 
 
 def _without(
-    event: Event, registration: Registration, seats: tuple[int, ...], returned_ms: int | None = None
+    event: Event, registration: Registration, numbers: tuple[int, ...], returned_ms: int | None = None
 ) -> Registration:
-    """The registration as it would be after these seats were cancelled: by the organizer, or by their buyer
+    """The registration as it would be after these tickets were cancelled: by the organizer, or by their buyer
     at `returned_ms`."""
     rest = (
-        replace(ticket, active=False) if ticket.number in seats else ticket for ticket in registration.seats
+        replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in registration.seats
     )
     after = replace(registration, seats=tuple(rest))
     if returned_ms is not None:
-        active = {ticket.number for ticket in registration.active_seats() if ticket.number in seats}
+        active = {ticket.number for ticket in registration.active_seats() if ticket.number in numbers}
         charged = waive_called_off(event, registration, after, active)
         charge_cancellation_fees(event, registration, after, charged, returned_ms)
     settle(event, after)
     return after
 
 
-def _refundable(registration: Registration, seats: tuple[int, ...]) -> Counter[MoneySource]:
-    """What was paid at the door for these seats. A fee that the organizer has retained stays."""
+def _refundable(registration: Registration, numbers: tuple[int, ...]) -> Counter[MoneySource]:
+    """What was paid at the door for these tickets. A fee that the organizer has retained stays."""
     books, amounts = bookkeeper_of(registration), Counter[MoneySource]()
     for position in books.refundable():
         source = books.payments[position.payment].source
-        if position.seat in seats and position.pot is not Pot.FEE and source in DOOR_SOURCES:
+        if position.seat in numbers and position.pot is not Pot.FEE and source in DOOR_SOURCES:
             amounts[source] += books.funds[position]
     return amounts

@@ -31,25 +31,27 @@ class DoorRights:
     def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]) -> bool:
         return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
 
-    def admits(self, spec: EventSpec, seats: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
-        """Whether one of the lists is for a ticket, given with its add-ons. Unlike a check-in, this holds
-        for cancelled tickets and days too, whose buyers come for refunds."""
-        categories = [ticket.category for ticket in seats]
-        rows = [slot.row for ticket in seats if (slot := find_slot(spec, ticket.slot))]
+    def admits(self, spec: EventSpec, items: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
+        """Whether one of the link's check-in lists covers a ticket, given with its add-ons.
+
+        Cancelled tickets and days are covered too, because their buyers come for refunds.
+        """
+        type_keys = [ticket.category for ticket in items]
+        rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
         slot_days = {row.day for row in rows}
-        has_entry_time = bool(seats[0].slot)
+        has_entry_time = bool(items[0].slot)
 
         def is_on(key: str) -> bool:
             if spec.day(key):
-                return key in slot_days or (not has_entry_time and spec.day_admits(key, categories))
-            if rows and any(row.key == key for row in spec.slot_rows):  # rows can share a category
+                return key in slot_days or (not has_entry_time and spec.day_admits(key, type_keys))
+            if rows and any(row.key == key for row in spec.slot_rows):  # rows can share a type
                 return any(row.key == key for row in rows)
             check_in_list = spec.check_in_list(key)
-            return check_in_list is not None and check_in_list.admits(categories)
+            return check_in_list is not None and check_in_list.admits(type_keys)
 
         return not self.lists or any(map(is_on, self.lists))
 
 
 def with_addons(registration: Registration, ticket: Ticket) -> list[Ticket]:
     """A ticket, followed by its add-ons, including cancelled ones."""
-    return [ticket, *(seat for seat in registration.seats if is_addon_to(seat, ticket.number))]
+    return [ticket, *(item for item in registration.seats if is_addon_to(item, ticket.number))]

@@ -165,11 +165,13 @@ class DoorSaleOperations:
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         wanted = with_whole_groups(event.spec, body.seats)
-        steps = seats_across_steps(event.spec, [seat.category for seat in wanted], self._clock.now_ms(), free)
-        seats = [replace(seat, category=step) for seat, step in zip(wanted, steps, strict=True)]
+        steps = seats_across_steps(
+            event.spec, [ticket.category for ticket in wanted], self._clock.now_ms(), free
+        )
+        tickets = [replace(ticket, category=step) for ticket, step in zip(wanted, steps, strict=True)]
         rights = await self._access.rights(commands.request.organizer_key)
-        rights.require_sale(event.spec, seats)
-        order = await commands.new_order(seats, body.name, body.email)
+        rights.require_sale(event.spec, tickets)
+        order = await commands.new_order(tickets, body.name, body.email)
         if body.max_total_minor is not None:
             order.max_total_minor = body.max_total_minor
         if order.device:
@@ -188,8 +190,11 @@ class DoorSaleOperations:
         raise Problem("unknown_registration")
 
     async def _rights(self, request: HttpRequest, entry: CachedEvent, registration: Registration) -> _Rights:
-        """A sale without an address belongs to every box office if it names no device: it was made under
-        earlier rules, or moved from another date. Money that moved with it is in another drawer."""
+        """Return whether the caller may print and undo a sale.
+
+        A sale without an address and without a device belongs to every box office: it was made under earlier
+        rules, or moved from another date. Money that moved with it counts as taken by another cashier.
+        """
         caller, seller, cashiers = request.organizer_key.id, None, set[str | None]()
         async for decision, numbered in history_of(self._queries, entry.event.id, registration.person):
             if numbered is None or decision.subject != registration.id:
@@ -246,7 +251,7 @@ def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
 
 
 def _category_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
-    """Hidden categories need an access code, and are not sold at the door."""
+    """Yield a fault for each unknown or hidden ticket type. Hidden types are not sold at the door."""
     offered = [ticket_type.key for ticket_type in spec.categories if not ticket_type.hidden]
     for index, ticket in enumerate(body.seats):
         addons = {f"/addons/{number}": addon.category for number, addon in enumerate(ticket.addons)}

@@ -45,20 +45,20 @@ class DoorSummaryOperations:
         addons = {
             ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
         }
-        sees_all, ticket_seats = has_scope(key, Scope.READ), set[int]()
+        sees_all, ticket_numbers = has_scope(key, Scope.READ), set[int]()
         movements: _Movements = []
         async for stored in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
             row = stored.row
             if isinstance(row, Charge):
                 if row.category not in addons:
-                    ticket_seats.add(row.seat)
+                    ticket_numbers.add(row.seat)
             elif (
                 row.kind in CASH_SIGNS
                 and row.source in DOOR_SOURCES
                 and (sees_all or stored.device == key.id)
             ):
                 movements.append((stored, row))
-        totals = list(_totals(movements, ticket_seats))
+        totals = list(_totals(movements, ticket_numbers))
         return DoorSummaryOut(totals, _last_sales(movements), await self._reserved(event))
 
     async def _reserved(self, event: Event) -> list[DoorTicket]:
@@ -69,7 +69,7 @@ class DoorSummaryOperations:
         return [ticket for party in parties for ticket in party if ticket.code]
 
 
-def _totals(movements: _Movements, ticket_seats: set[int]) -> Iterator[DoorTotal]:
+def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTotal]:
     groups = defaultdict[tuple[str, ...], _Movements](list)
     for stored, entry in movements:
         groups[stored.device, entry.day, stored.currency, entry.source, entry.kind].append((stored, entry))
@@ -79,7 +79,7 @@ def _totals(movements: _Movements, ticket_seats: set[int]) -> Iterator[DoorTotal
         yield DoorTotal(
             *(first.device, day, first.currency, source, kind, format_timestamp(first.at_ms)),
             orders=len({entry.order for entry in entries}),
-            tickets=len(ticket_seats & {entry.to_seat or entry.from_seat for entry in entries}),
+            tickets=len(ticket_numbers & {entry.to_seat or entry.from_seat for entry in entries}),
             amount_minor=CASH_SIGNS[kind] * sum(entry.amount_minor for entry in entries),
         )
 

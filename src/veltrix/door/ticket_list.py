@@ -328,26 +328,34 @@ def _registration_tickets(
     if registration.payment is not UNSET:
         statement = statement_of(event, registration)
         due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
-    for index, seat in enumerate(registration.seats):
-        if not seat.admits:
+    for index, ticket in enumerate(registration.seats):
+        if not ticket.admits:
             continue
-        status = _ticket_status(registration, seat)
-        ticket = DoorTicket(seat.number, seat.holder, registration.id, status, seat.category)
+        status = _ticket_status(registration, ticket)
+        door_ticket = DoorTicket(ticket.number, ticket.holder, registration.id, status, ticket.category)
         if decrypted is not None and status in ("valid", "unpaid"):
             attendee = attendee_out(registration, index, decrypted)
-            ticket.name = attendee.name if attendee else ""
-            code = signer.ticket(registration.event, seat.number, seat.holder)
-            ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
-            ticket.addons = [
-                category for category in registration.admitted_to(seat.number) if category != seat.category
+            door_ticket.name = attendee.name if attendee else ""
+            code = signer.ticket(registration.event, ticket.number, ticket.holder)
+            door_ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
+            door_ticket.addons = [
+                type_key
+                for type_key in registration.admitted_to(ticket.number)
+                if type_key != ticket.category
             ]
-            addons = addon_seats(registration, seat.number)
-            ticket.slot, ticket.spot = seat.slot or "", registration.spot_of(seat) or ""
-            ticket.addon_slots = [addon.slot for addon in addons if addon.slot and addon.has_place]
-            ticket.due_minor, ticket.cash_minor, ticket.currency = due_minor, cash_minor, seat.currency
-            ticket.checked_in_at = "" if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
-            ticket.check_ins = check_ins_out(seat) or []
-        yield ticket
+            addons = addon_seats(registration, ticket.number)
+            door_ticket.slot, door_ticket.spot = ticket.slot or "", registration.spot_of(ticket) or ""
+            door_ticket.addon_slots = [addon.slot for addon in addons if addon.slot and addon.has_place]
+            door_ticket.due_minor, door_ticket.cash_minor, door_ticket.currency = (
+                due_minor,
+                cash_minor,
+                ticket.currency,
+            )
+            door_ticket.checked_in_at = (
+                "" if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
+            )
+            door_ticket.check_ins = check_ins_out(ticket) or []
+        yield door_ticket
 
 
 def _ticket_status(registration: Registration, ticket: Ticket) -> str:

@@ -113,20 +113,19 @@ class WalkInOperations:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id, body)
         rights = await self._access.rights(request.organizer_key)
-        seats = with_whole_groups(
+        tickets = with_whole_groups(
             cached_event.event.spec, map(DoorSeatIn, body.steps or (body.category,) * body.count)
         )
-        rights.require_sale(cached_event.event.spec, seats)
+        rights.require_sale(cached_event.event.spec, tickets)
         if body.undo:
             return await self._submitter.decided(request, await self._undo(commands))
-        order = await commands.new_order(seats, body.name, body.email)
+        order = await commands.new_order(tickets, body.name, body.email)
         registration = await commands.register(order, MoneySource.AT_DOOR if body.paid else None)
-        scans = [await commands.check_in(registration, index, body.list) for index in range(len(seats))]
+        scans = [await commands.check_in(registration, index, body.list) for index in range(len(tickets))]
         return await self._submitter.decided(request, scans[0])
 
     def _validate(self, body: WalkInBody, cached_event: CachedEvent) -> None:
-        """Raise `Problem` for an invalid body. Hidden categories need an access code and are not sold at the
-        door."""
+        """Raise `Problem` for an invalid body. Hidden ticket types are not sold at the door."""
         spec = cached_event.event.spec
         faults = list(buyer_faults(body.scan_id, body.name, body.email, self._settings))
         offered = [

@@ -1,8 +1,8 @@
-"""Webhooks about invoices, refunds, passes, series, disputes and invitations, which an endpoint gets only by
-name.
+"""Webhooks about invoices, refunds, passes, series, disputes and invitations.
 
-Most are derived from a fact, and one fact can have several. Series, disputes and invitations are outside the
-log, so their changes have no fact (`messaging/record_webhooks.py`). All these are part of the API.
+An endpoint must subscribe to them by name. Most are derived from a fact, and one fact can cause several.
+Series, disputes and invitations are stored outside the log, so their changes have no fact
+(`messaging/record_webhooks.py`). All these types are part of the API.
 """
 
 from __future__ import annotations
@@ -196,8 +196,11 @@ def invitation_subject(event: str, number: int) -> str:
 
 
 def _refunds(numbered: NumberedFact, account: Account) -> Iterator[FactChange]:
-    """A refund that ends becomes the last of its account. Some reasons have other uses as well, and practice
-    has no entries."""
+    """Yield the refund that this fact completed or failed, which is always the last of its account.
+
+    The refund's time is checked too, because some reasons have other uses and test mode has no journal
+    entries.
+    """
     if not account.refunds:
         return
     fact, refund = numbered.fact, account.refunds[-1]

@@ -38,7 +38,7 @@ class DecryptionError(ValueError):
 
 
 class Attendee(msgspec.Struct, omit_defaults=True):
-    """The attendee of a seat, if different from the contact."""
+    """The attendee of a ticket, if different from the contact."""
 
     name: str
     email: str | None = None
@@ -74,7 +74,7 @@ class DateBefore(msgspec.Struct):
 
 
 class Person(msgspec.Struct, omit_defaults=True):
-    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
+    """The personal data of a command. `attendees` and `seat_answers` have an entry for each ticket.
 
     `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
     `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
@@ -116,7 +116,7 @@ class Person(msgspec.Struct, omit_defaults=True):
 @dataclass(slots=True)
 class PersonalData:
     """The personal data of a registration; None where it was erased. `person` is the contact; `seats` has the
-    holders of seats with a payload of their own, by seat number."""
+    holders of tickets with a payload of their own, by ticket number."""
 
     person: Person | None
     form_version: int
@@ -219,11 +219,13 @@ class KeyedHashes:
         return [_hash(self._code, spelling.encode()) for spelling in spellings]
 
     def encrypt_code(self, code: str) -> bytes:
-        """Deterministic (AES-SIV), so that sending a code again does not change the event."""
+        """Encrypt an access code deterministically (AES-SIV), so that resending it does not change the
+        event.
+        """
         return AESSIV(self._code_key).encrypt(code.encode(), None)
 
     def decrypt_code(self, encrypted: bytes) -> str:
-        """Raises `DecryptionError`."""
+        """Decrypt the result of `encrypt_code`. Raises `DecryptionError`."""
         try:
             return AESSIV(self._code_key).decrypt(encrypted, None).decode()
         except InvalidTag:

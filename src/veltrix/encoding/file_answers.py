@@ -44,7 +44,7 @@ def safe_name(text: str) -> str:
 
 
 def upload_token(seed: bytes, name: str, content: bytes) -> str | None:
-    """None unless the content is a PDF or a photo. The extension always follows from the content."""
+    """Return the token for an uploaded PDF or photo, else None. The extension is derived from the content."""
     for extension, signature in _SIGNATURES.items():
         if re.match(signature, content, re.DOTALL):
             secret = blake2b(content, key=blake2b(seed).digest(), digest_size=16).hexdigest()
@@ -54,7 +54,7 @@ def upload_token(seed: bytes, name: str, content: bytes) -> str | None:
 
 
 def stored_answer(text: str) -> str:
-    """The answer for a token. Other texts stay as they are."""
+    """Convert an upload token to the answer that is stored. Other texts are returned unchanged."""
     return (
         f"filekey_{_derive(text, b'answer', 16).hex()}/{file_name(text)}"
         if text.startswith("upload_")

@@ -1,7 +1,7 @@
 """Facts (records of what happened) as webhooks and `GET /v1/facts` publish them: CloudEvents 1.0 without
 personal data.
 
-They have ids, states, seats, prices, the organizer's own reference and a URL for the rest. Names can only be
+They have ids, states, tickets, prices, the organizer's reference and a URL for the rest. Names can only be
 fetched with an API key, so that an erased person is gone everywhere. These types are part of the API: fields
 may be added, but none changes its meaning.
 """
@@ -190,7 +190,7 @@ _encoder = msgspec.json.Encoder()
 
 
 def is_public(fact: Fact) -> bool:
-    """Whether organizers get the fact. A reminder that was missed reminded nobody."""
+    """Whether the fact is published to organizers. Reminders that notified nobody are not."""
     return fact.kind in PUBLIC_KINDS and (fact.kind is not FactKind.EVENT_REMINDED or bool(fan_out(fact)))
 
 

@@ -23,8 +23,11 @@ from veltrix.texts import texts
 
 
 class RequestedFile(NamedTuple):
-    """`answer` is empty while the file is missing. `seat` is None for a question of the whole registration.
-    `guest_seat` is the seat if its attendee has their own link, and None if the contact answers."""
+    """A file that the form asks for. `answer` is empty while the file is missing.
+
+    `seat` is the ticket number, or None for a question about the whole registration. `guest_seat` is that
+    number if the attendee has their own link, and None if the contact answers.
+    """
 
     question: Question
     answer: str
@@ -45,28 +48,31 @@ def missing_answers(
     form = event.spec.form
     if not form.questions or registration.status not in ACTIVE or event.spec.ends_ms() <= now_ms:
         return
-    for seat, _, answers in answer_sets(registration, data):
-        for question in _asked_questions(form, registration, seat, answers):
+    for number, _, answers in answer_sets(registration, data):
+        for question in _asked_questions(form, registration, number, answers):
             if question.required and not is_answered(question, answers):
-                yield question, seat
+                yield question, number
 
 
 def is_answered(question: Question, answers: Mapping[str, Answer]) -> bool:
-    """An unticked checkbox is no answer, but "no" and zero are."""
+    """Whether the question has an answer. An unticked checkbox does not count, but "no" and zero do."""
     answer = answers.get(question.key)
     return bool(answer) if question.kind in CHECKBOXES else answer not in (None, "", [])
 
 
 def requested_files(form: Form, registration: Registration, data: PersonalData) -> Iterator[RequestedFile]:
-    """Erased people have no files, and cancelled tickets miss none."""
+    """Yield the uploaded and the missing files.
+
+    Erased people have none; cancelled tickets have only uploads.
+    """
     if not form.file_keys:
         return
-    for seat, name, answers in answer_sets(registration, data):
-        asked = _asked_questions(form, registration, seat, answers)
+    for number, name, answers in answer_sets(registration, data):
+        asked = _asked_questions(form, registration, number, answers)
         for question in form.questions:
             answer = str(answers[question.key]) if file_name(answers.get(question.key)) else ""
             if question.kind is QuestionKind.FILE and (answer or question in asked):
-                yield RequestedFile(question, answer, name, seat, seat if seat in data.seats else None)
+                yield RequestedFile(question, answer, name, number, number if number in data.seats else None)
 
 
 def missing_files_text(form: Form, registration: Registration, data: PersonalData, language: str) -> str:
@@ -78,16 +84,16 @@ def missing_files_text(form: Form, registration: Registration, data: PersonalDat
 
 
 def _asked_questions(
-    form: Form, registration: Registration, seat: int | None, answers: Mapping[str, Answer]
+    form: Form, registration: Registration, number: int | None, answers: Mapping[str, Answer]
 ) -> list[Question]:
     """The questions of an active ticket, or with None those of the whole registration."""
-    if seat is None:
+    if number is None:
         questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
-    elif categories := registration.categories_of(seat):
+    elif type_keys := registration.categories_of(number):
         questions = [
             question
             for question in form.questions
-            if question.scope is QuestionScope.SEAT and is_asked(question, categories)
+            if question.scope is QuestionScope.SEAT and is_asked(question, type_keys)
         ]
     else:
         return []
@@ -97,14 +103,16 @@ def _asked_questions(
 
 def files_by_id(registration: Registration, data: PersonalData) -> dict[str, str]:
     """The stored answers of all files of a registration, also for questions that were removed."""
-    answers = (answer for _, _, given in answer_sets(registration, data) for answer in given.values())
+    answers = (
+        answer for _, _, answer_set in answer_sets(registration, data) for answer in answer_set.values()
+    )
     return {file_id(str(answer)): str(answer) for answer in answers if file_name(answer)}
 
 
 def answer_sets(
     registration: Registration, data: PersonalData
 ) -> Iterator[tuple[int | None, str, Mapping[str, Answer]]]:
-    """The seat number, name and answers of each attendee, and without a number those of the contact."""
+    """The ticket number, name and answers of each attendee, and without a number those of the contact."""
     yield from ((number, guest.name, guest.answers) for number, guest in data.seats.items() if guest)
     if (contact := data.person) is None:
         return

@@ -20,7 +20,7 @@ def encrypt_token(value: object, key: bytes, nonce: bytes, owner: str, purpose: 
 def decrypt_token(
     text: str, decoder: msgspec.msgpack.Decoder[_T], key: bytes, owner: str, purpose: str
 ) -> _T | None:
-    """None if the text is invalid."""
+    """Decrypt the result of `encrypt_token`, or return None if the text is invalid."""
     try:
         ciphertext = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
         return decoder.decode(decrypt_secret(ciphertext, key, owner, purpose))

@@ -48,7 +48,7 @@ NUMBER_MAX: Final = 2**53 - 1
 """The largest whole number in a command. Every JSON parser and 64-bit column can hold it."""
 
 PENDING_DRAW: Final = '"draw_pending":true'
-"""What the ledgers search `encode_stored_spec` for. No text can match: its quotation marks are escaped."""
+"""Marks a pending draw in `encode_stored_spec`. User text cannot match, because its quotes are escaped."""
 
 _NUMBER_CHARS: Final = 19
 _OPTIONAL_IDS: Final = ("order", "payer", "payment")
@@ -517,8 +517,7 @@ def rfc3339(ms: int) -> str:
 
 @lru_cache(maxsize=256)
 def _format_second(seconds: int) -> str:
-    """Cached, because the facts of a batch have the same second or two. Saves a fifth of the encoding
-    time."""
+    """Format a whole second. The cache saves a fifth of the encoding time, as a batch spans few seconds."""
     return (_EPOCH + timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%S")
 
 

@@ -1,4 +1,4 @@
-"""Lets an organizer find out before a draw whether this server reaches the beacon."""
+"""Lets an organizer check before a draw that this server can reach the public randomness beacon."""
 
 from __future__ import annotations
 

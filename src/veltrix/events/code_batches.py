@@ -1,5 +1,5 @@
 """Access code operations: lists the single-use codes of a batch for the organizer, and shows a buyer which
-categories and prices a code unlocks.
+ticket types and prices a code unlocks.
 
 The codes of a batch are not stored; they are derived from the event's key.
 """
@@ -125,12 +125,12 @@ class AccessCodeOperations:
         if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         code = self.find_valid_code(request, cached_event, body.code)
-        seats_left = (
+        uses_left = (
             None
             if code.uses is None
             else code.uses - times_used(await self._use_counts(cached_event), code.hash)
         )
-        if seats_left is not None and seats_left <= 0:
+        if uses_left is not None and uses_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
         prices, locked = [], locked_categories(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.categories:
@@ -139,7 +139,7 @@ class AccessCodeOperations:
                 prices.append(
                     CodePrice(ticket_type.key, Price(price_with(code, ticket_type), ticket_type.currency))
                 )
-        return CodeOut(prices, seats_left)
+        return CodeOut(prices, uses_left)
 
     def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
         """The access code that a buyer entered. Raises `Problem` if it is unknown or not valid now, or if the

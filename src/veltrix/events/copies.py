@@ -21,8 +21,9 @@ from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
 _NEWER_FIELDS: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
-"""Left out unless they are used, like newer settings: a series stores the body, and earlier releases refuse
-unknown fields."""
+"""Fields that are omitted unless used, because a series stores the body and earlier releases reject
+unknown fields.
+"""
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send", "pinned")
 _SCHEDULED: Final = ("before_start", "after_end", "at")
@@ -45,8 +46,8 @@ def copy_request_body(
         if setting.since >= BASE_RULES and body.get(name) == setting.default:
             body.pop(name, None)
     body["categories"] = [
-        {name: value for name, value in category.items() if value or name not in _NEWER_FIELDS}
-        for category in body["categories"]
+        {name: value for name, value in ticket_type.items() if value or name not in _NEWER_FIELDS}
+        for ticket_type in body["categories"]
     ]
     batches = [
         {name: batch[name] for name in CodeBatchIn.__struct_fields__} for batch in event["code_batches"]
@@ -62,9 +63,9 @@ def copy_request_body(
         lists = [entry for entry in body["check_in_lists"] if entry["key"] not in cancelled]
         items = [item for item in body["programme"] if item.get("slots", {}).get("day") not in cancelled]
         body |= {"days": days, "check_in_lists": lists, "programme": items}
-        for category in body["categories"]:
-            if category.get("days"):
-                category["days"] = [key for key in category["days"] if key not in cancelled]
+        for ticket_type in body["categories"]:
+            if ticket_type.get("days"):
+                ticket_type["days"] = [key for key in ticket_type["days"] if key not in cancelled]
     return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}
 
 

@@ -45,7 +45,7 @@ class _File(NamedTuple):
 
 
 def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
-    """Raises `Problem` not_found for an event without a draw."""
+    """Return the public proof of an event's draw. Raises `Problem` not_found if it has no draw."""
     draw, progress, phase = event.spec.draw, event.draw, event.draw_phase(now_ms)
     if not draw or phase is None:
         raise Problem("not_found")
@@ -77,7 +77,7 @@ class DrawFileOperations:
         self._clock = clock
         self._settings = settings
         self._lists: OrderedDict[str, SharedContent] = OrderedDict()
-        """By their hashes, the most recently used last."""
+        """The cached files by hash, the most recently used last."""
         self._building: dict[str, asyncio.Task[SharedContent | None]] = {}
         self._build_lock = asyncio.Lock()
 
@@ -157,7 +157,7 @@ class DrawFileOperations:
         return view
 
     async def _content(self, file: _File) -> SharedContent | None:
-        """Concurrent requests share one build, which goes on if they give up."""
+        """Return the cached file, or build it. Concurrent requests share one build, which outlives them."""
         if file.sha256 in self._lists:
             self._lists.move_to_end(file.sha256)
             return self._lists[file.sha256]
@@ -181,11 +181,14 @@ class DrawFileOperations:
         return content
 
     def _cached_bytes(self) -> int:
-        """With both compressed copies, and the objects around them."""
+        """Estimate the size of the cache, including compressed copies and object overhead."""
         return sum(2 * len(content.body) + 2_000 for content in self._lists.values())
 
     async def _read(self, file: _File) -> bytes:
-        """In short steps: entries are grouped by their first digit, so that each group is sorted alone."""
+        """Build a file from the ledger.
+
+        Lines are sorted in groups by first digit, to keep the loop responsive.
+        """
         groups: defaultdict[str, list[str]] = defaultdict(list)
         for number, line in enumerate(file.lines(await self._queries.listed_entries(file.event))):
             groups[line[0]].append(line)

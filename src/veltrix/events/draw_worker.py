@@ -1,8 +1,8 @@
-"""Moves draws on: fixes the list when its time is up, chooses and fetches a round, and reveals the secret.
+"""Advances pending draws: closes the list, picks and fetches a beacon round, and reveals the secret.
 
-It runs in the registration service, which may read the key that the secret is derived from. What is due
-follows from the event alone, so no crash or restore can lose it. Every process does the same, and a command
-that comes second has no effect.
+The worker runs in the registration service, which may read the key that the secret is derived from. The next
+step follows from the event alone, so no crash or restore can lose it. Every process runs a worker, and
+duplicate commands have no effect.
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ class DrawWorker:
         self._woken.set()
 
     def _start_due(self, tasks: asyncio.TaskGroup) -> float:
-        """Returns the seconds until more may be due."""
+        """Start the steps that are due, and return the seconds until the next check."""
         now_ms, overdue_ms = self._clock.now_ms(), 0
         pause_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
         for event_id, pending in self._pending.items():
@@ -145,7 +145,7 @@ class DrawWorker:
         return pause_s
 
     async def _try_step(self, pending: _Pending) -> None:
-        """A step that succeeds leads to the event's next version, which replaces `pending`."""
+        """Try a draw's next step, with backoff. On success, the event's new version replaces `pending`."""
         event_id = pending.event.id
         try:
             cached = await self._event_cache.latest(event_id)
@@ -181,7 +181,7 @@ class DrawWorker:
         return RevealDraw(cached.hashes.draw_secret(), await self._beacon.signature(draw.awaited_round))
 
     async def _submit(self, cached: CachedEvent, command: Command) -> None:
-        """The time is part of the id, because a command is refused while log time lags behind the clock."""
+        """Submit a command. Its id includes the time, so it can be retried if refused while log time lags."""
         event, now_ms = cached.event, self._clock.now_ms()
         identity = command_id((event.organizer, KIND_OF[type(command)], event.id, "system", str(now_ms)))
         envelope = Envelope(identity, event.organizer, event.id, command, Actor.SYSTEM, now_ms, "")

@@ -1,6 +1,7 @@
-"""Lets organizers have the machine measured, if the operator has not done it with `veltrix plan`.
+"""Lets organizers start the server benchmark (calibration) that sale predictions need.
 
-One document for the whole platform records the last attempt, so that all processes together start few.
+The operator can also run it with `veltrix plan`. One platform-wide document records the last attempt, which
+limits attempts across all processes.
 """
 
 from __future__ import annotations
@@ -31,8 +32,11 @@ _log = get_logger("registration")
 
 
 class Measurements:
-    """Without a `calibrator`, only the operator measures. `http_processes` are this server's, which
-    `veltrix plan` may not have known; None in a cluster, whose size only the operator knows."""
+    """Starts and tracks calibrations. Without a `calibrator`, only the operator can run one.
+
+    `http_processes` is this server's process count, which overrides the calibration's. It is None in a
+    cluster, whose size only the operator knows.
+    """
 
     def __init__(
         self,
@@ -62,7 +66,10 @@ class Measurements:
         return await self._status_after(await self._last_attempt())
 
     async def start(self) -> None:
-        """Start measuring if that is `POSSIBLE`. Of concurrent callers in any process, one does."""
+        """Start a measurement if the status is `POSSIBLE`.
+
+        Only one of several concurrent callers succeeds.
+        """
         last = await self._last_attempt()
         if await self._status_after(last) is not MeasurementStatus.POSSIBLE:
             return

@@ -586,7 +586,7 @@ class EventOperations:
         )
 
     async def _with_consequences(self, view: EventView, spec: EventSpec) -> EventSpec:
-        """Keep the bookings of rows that grow, and leave no slot and no helper's link behind a new time."""
+        """Adjust slots and helper links to the event's new times, keeping the numbers of booked slots."""
         old = view.event.spec
         if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
             adjusted = with_following_slots(old, with_kept_slots(old, spec))

@@ -87,7 +87,7 @@ class _Part:
         return entry
 
     def patch(self, event: Json, entries: list[Json]) -> Json:
-        """The merge patch that gives the event these entries. Other questions need a new form version."""
+        """The merge patch that gives the event these entries. Changed questions need a new form version."""
         if self is not _QUESTIONS:
             return {self.field: entries}
         return {"form": {self.field: entries, "version": event["form"]["version"] + 1}}

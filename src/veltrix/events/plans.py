@@ -1,4 +1,4 @@
-"""The API operations that predict an event's on-sale."""
+"""The API operations that predict how the server will cope with the start of an event's ticket sale."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class PlanOperations:
         measurements: Measurements,
         setup_for: Callable[[str, Setup], Awaitable[Setup]],
     ) -> None:
-        """`setup_for` adds the limits of an organizer's own accounts."""
+        """Store the dependencies. `setup_for` adds the limits of an organizer's own accounts to a setup."""
         self._setup_for = setup_for
         self._queries = queries
         self._event_cache = event_cache
@@ -120,7 +120,7 @@ class PlanOperations:
         return MeasurementOut(await self._measurements.status())
 
     async def _arrival(self, query: Mapping[str, str], key: ApiKey) -> Arrival:
-        """Other organizers' events get the same answer as those that do not exist."""
+        """Return the arrival pattern that the query asks for. Other organizers' events count as unknown."""
         if "like" not in query:
             return Arrival(_integer(query, _WITHIN))
         if "within_s" in query:
@@ -134,8 +134,13 @@ class PlanOperations:
 
 
 def _integer(query: Mapping[str, str], param: QueryParam) -> int:
-    least, most = param.schema["minimum"], param.schema["maximum"]
+    minimum, maximum = param.schema["minimum"], param.schema["maximum"]
     text = query.get(param.name, str(param.schema["default"]))
-    if not (text.isascii() and text.isdigit() and len(text) <= len(str(most)) and least <= int(text) <= most):
-        raise invalid_query(param.name, "out_of_range", expected=f"{least} to {most}")
+    if not (
+        text.isascii()
+        and text.isdigit()
+        and len(text) <= len(str(maximum))
+        and minimum <= int(text) <= maximum
+    ):
+        raise invalid_query(param.name, "out_of_range", expected=f"{minimum} to {maximum}")
     return int(text)

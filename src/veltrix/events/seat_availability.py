@@ -1,4 +1,4 @@
-"""Tells everybody which reserved seats are taken. A rush costs one query a second for each event."""
+"""Publishes which reserved seats (`spots` in the API) are taken, cached for a second per event."""
 
 from __future__ import annotations
 
@@ -90,11 +90,11 @@ class SeatAvailability:
         return (await self._snapshot(event)).taken
 
     async def occupancy(self, event: Event) -> Occupancy:
-        """It is shared, so callers must not take or release spots."""
+        """Return the event's cached occupancy. It is shared, so callers must not take or release seats."""
         return (await self._snapshot(event)).occupancy
 
     async def common_occupancy(self, events: Sequence[Event]) -> Occupancy:
-        """The first event's plan, in which a spot is free only if it is free at all these events."""
+        """The first event's plan, in which a seat is free only if it is free at all these events."""
         snapshots = [await self._snapshot(event) for event in events]
         hall, plans = snapshots[0].hall, {snapshot.hall for snapshot in snapshots}
         taken = set[str]().union(*(snapshot.taken for snapshot in snapshots))

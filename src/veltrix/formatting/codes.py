@@ -17,7 +17,7 @@ _LABELS: Final = Labels(
 )
 _SEPARATORS: Final = re.compile(r"[\s\-_./\u00b7]+")
 _LETTERS_OR_DIGITS: Final = re.compile(r"[^\W\d_]+|\d+")
-# `console/door/assets/door_list.js` has the same.
+# `console/door/assets/door_list.js` has the same pattern.
 _TICKET: Final = re.compile(r"(?<![A-Z0-9])T[ ._-]*1((?:[ ._-]*[A-Z0-8]){23})(?![A-Z0-9])")
 _TICKET_LOOKALIKES: Final = str.maketrans("018", "OIB")
 _SECRET: Final = re.compile(r"(?<!\w)(?:vk|sk|rk|pk|whsec|live|test|access)_[\w+/= -]+", re.ASCII)
@@ -28,7 +28,7 @@ _CHANNEL_MAX: Final = 255
 
 
 def bare_codes(text: str) -> list[str]:
-    """What may be the code in a text, from the longest. A code may itself begin like a label."""
+    """Return the candidates for the code in a text, longest first, since a code may start like a label."""
     plain = plain_text(text[: limits.PASTED_VALUE_MAX_CHARS])
     codes = (
         plain,

@@ -116,8 +116,9 @@ def stored_email_forms(text: str) -> tuple[str, ...]:
 
 
 def mailbox_of(text: str) -> str:
-    """What all addresses have in common that probably reach the same mailbox: without a `+tag`, and at Gmail
-    without dots."""
+    """Return a key shared by addresses that probably reach the same mailbox: without a `+tag`, and at
+    Gmail without dots.
+    """
     local, _, domain = (canonical_email(text) or text).rpartition("@")
     local = local.partition("+")[0]
     if domain in ("gmail.com", "googlemail.com"):

@@ -18,7 +18,7 @@ from veltrix.texts import texts
 
 
 class ChangeText(NamedTuple):
-    """Such as "New place: Fire Station", "Instead of Customs House", and the organizer's note."""
+    """The texts of an announcement, such as "New place: Fire Station" and "Instead of Customs House"."""
 
     headline: str = ""
     instead: str = ""
@@ -32,7 +32,9 @@ NO_CHANGE: Final = ChangeText()
 def change_text(
     changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter, own: Sequence[OwnMove] = ()
 ) -> ChangeText:
-    """The new values are those of `spec`. The headline is empty if this reader would see no difference.
+    """Describe the changes that led to `spec`.
+
+    The headline is empty if this reader would see no difference.
 
     A reader whose `own` days or slots have moved sees the first of these instead of the event's time.
     """
@@ -53,7 +55,10 @@ def change_text(
 
 
 def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMove | None:
-    """The slot of an add-on is the main time only if tickets have no other."""
+    """Return the reader's move to show in the headline.
+
+    Add-on slots count only if tickets have no other time.
+    """
     for move in own if change.time_zone == spec.time_zone else ():
         slot = find_slot(spec, move.new.key)
         is_minor = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
@@ -63,7 +68,7 @@ def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMo
 
 
 def slot_move_lines(own: Sequence[OwnMove], spec: EventSpec, fmt: Formatter) -> list[str]:
-    """Such as "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
+    """Describe each moved slot, as in "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
     instead = texts(fmt.language, "pages")["announcement"]["instead"]
     return [
         _joined(
@@ -82,7 +87,10 @@ def _joined(parts: Iterable[str], separator: str = " · ") -> str:
 
 
 def _places(change: Change, spec: EventSpec, locale: str, fmt: Formatter) -> tuple[str, str]:
-    """Without the addresses if the names differ. A link that was the venue may be secret now."""
+    """Return the old and new venue, without addresses if the names differ.
+
+    An old venue that was a link is omitted, because the link may be secret now.
+    """
     old = change.venue.best(locale) if change.venue else ""
     new = spec.venue.best(locale) if spec.venue else event_card(spec, locale, fmt).venue
     if old != new and ("://" in old or reveals_join_url(old, spec)):

@@ -74,7 +74,7 @@ def format_percent(basis_points: int, language: str) -> str:
 
 
 def format_percents(rates_bp: Iterable[int], language: str) -> str:
-    """Some rates, e.g. `19% / 7%`."""
+    """Format several rates, e.g. `19% / 7%`."""
     return " / ".join(format_percent(rate_bp, language) for rate_bp in rates_bp)
 
 
@@ -170,7 +170,7 @@ def _patterns(language: str) -> Mapping[str, Any]:
 
 
 def _weekday_and_day(moment: datetime, language: str) -> str:
-    """`Friday, 1 March 2030`."""
+    """Format a day as `Friday, 1 March 2030`."""
     return locales.format_date(moment.date(), language, weekday=True, year=True, style="formal")
 
 

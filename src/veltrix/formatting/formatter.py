@@ -1,4 +1,4 @@
-"""Writes dates, deadlines and money as people say them. Pages and mails use nothing else for these.
+"""Formats dates, deadlines and money in everyday language, for all pages and mails.
 
 Documents such as invoices need full dates and take them from `formats`.
 """
@@ -35,14 +35,14 @@ class Formatter:
     language: str
     now_ms: int
     read_later: bool = False
-    """For mails and cached pages, in which "today" or "in 30 minutes" would become false."""
+    """Avoids relative times such as "today", which would become false in mails and cached pages."""
 
     @property
     def comma(self) -> str:
         return list_separator(self.language)
 
     def money(self, minor: int, currency: str, *, column: bool = False) -> str:
-        """`€149` or `€12.50`. In a column, always with cents: `€89.00`."""
+        """Format an amount as `€149` or `€12.50`, or in a `column` always with cents."""
         return formats.amount(minor, currency, self.language, brief=not column).replace("-", "\N{MINUS SIGN}")
 
     def price(self, minor: int, currency: str) -> str:
@@ -54,23 +54,23 @@ class Formatter:
         )
 
     def count(self, number: int) -> str:
-        """`3,206`."""
+        """Format a number as `3,206`."""
         return locales.format_count(number, self.language)
 
     def day(
         self, at: Instant | date, zone: str = "UTC", *, weekday: bool = False, short: bool = False
     ) -> str:
-        """`20 May`, `Thursday 20 May` or, short, `Thu 20 May`. The year is added where it is unclear."""
+        """Format a day as `20 May`, `Thursday 20 May` or `Thu 20 May`, adding the year where needed."""
         day = at if isinstance(at, date) else _local(at, zone).date()
         return self._day(day, weekday=weekday, short=short, year=self._needs_year(day, zone))
 
     def month(self, day: date) -> str:
-        """`May`, or in another year `May 2026`."""
+        """Format a month as `May`, or in another year as `May 2026`."""
         is_this_year = day.year == _local(self.now_ms, "UTC").year
         return locales.format_month(day.month, self.language, None if is_this_year else day.year)
 
     def weekdays(self) -> list[str]:
-        """`Mon` to `Sun`."""
+        """Return the short weekday names, `Mon` to `Sun`."""
         return locales.weekday_names(self.language, "abbreviated")
 
     def tile(self, at: Instant, zone: str) -> tuple[str, int]:
@@ -79,7 +79,7 @@ class Formatter:
         return locales.format_month(moment.month, self.language, short=True), moment.day
 
     def time(self, at: Instant, zone: str) -> str:
-        """`09:00`."""
+        """Format a time of day as `09:00`."""
         return self._clock(_local(at, zone))
 
     def when(self, starts: Instant, zone: str, ends: Instant | None = None, *, short: bool = False) -> str:
@@ -114,13 +114,15 @@ class Formatter:
         )
 
     def hours(self, starts: Instant, ends: Instant, zone: str) -> str:
-        """`09:00 to 17:00`."""
+        """Format a time range as `09:00 to 17:00`."""
         first, last = (locales.format_time(_local(at, zone).time(), self.language) for at in (starts, ends))
         return self._phrase("hours", starts=first, ends=last)
 
     def zone(self, at: Instant, zone: str, *later: Instant) -> str:
-        """`Berlin time (UTC+1)`, with both offsets if the clocks change before one of the `later` times. Only
-        for online events and for readers in another zone."""
+        """Format a zone as `Berlin time (UTC+1)`, for online events and readers elsewhere.
+
+        Both offsets are shown if the clocks change before one of the `later` times.
+        """
         offset = "/".join(dict.fromkeys(_utc_offset(time, zone) for time in (at, *later)))
         if "/" not in zone or zone.startswith("Etc/"):
             return offset
@@ -128,9 +130,9 @@ class Formatter:
         return self._phrase("zone_vowel" if city[0] in "AEIOUÉÎ" else "zone", city=city, offset=offset)
 
     def deadline(self, at: Instant, zone: str, word: Literal["until", "by"] = "until") -> str:
-        """`until 20 April`, `until 18:00 today`, `for 30 more minutes`; or `by …`, `within 30 minutes`.
+        """Format a deadline, such as `until 20 April`, `by 18:00 today` or `for 30 more minutes`.
 
-        The time is left out only if the whole day counts, so that the text never promises too much.
+        The time is omitted only if the whole day counts, so that the text never promises too much.
         """
         end, now = _local(at, zone), _local(self.now_ms, zone)
         phrases = self._words[word]

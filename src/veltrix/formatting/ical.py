@@ -55,8 +55,11 @@ def calendar_days(spec: EventSpec, uid: str) -> list[tuple[str, EventSpec, bool]
 def calendar_slots(
     spec: EventSpec, uid: str, schedule: Sequence[ScheduleEntry]
 ) -> list[tuple[str, EventSpec, bool]]:
-    """The same for the slots of a schedule. A UID follows its seat, so that a swap replaces the entry. If
-    there are only slots, that of the first ticket has the event's own UID."""
+    """Like `calendar_days`, for the slots of a schedule.
+
+    UIDs derive from ticket numbers, so a slot change replaces the entry. If there are only slots, the first
+    ticket uses the event's own UID.
+    """
     tickets = (entry.seat.number for entry in schedule if not entry.seat.addon)
     first, entries = min(tickets, default=0) if slots_span(schedule) else 0, []
     for period, ticket, slot in schedule:
@@ -88,7 +91,10 @@ def _joined(first: Text | None, separator: str, second: Text | None) -> Text | N
 
 
 def day_uid(uid: str, day: Day) -> str:
-    """`day-1` has the event's own UID, so that it replaces the entry from before the event had days."""
+    """Return a day's UID.
+
+    `day-1` uses the event's UID, to replace the entry from before the event had days.
+    """
     return uid if day.key == "day-1" else f"{uid}.{day.key}"
 
 

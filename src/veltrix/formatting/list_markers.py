@@ -53,7 +53,10 @@ def indentation(line: str) -> int:
 
 
 def list_markers(lines: Sequence[str]) -> list[Marker | None]:
-    """The marker of each line that is an item. One that may be text, like "3." or "o", needs other items."""
+    """Return each line's list marker, or None.
+
+    Ambiguous markers like "3." or "o" count only with other items.
+    """
     markers: list[Marker | None] = []
     latest: dict[str, dict[int, tuple[Marker, int]]] = {}  # by style and indentation, with its section
     section, previous = 0, None
@@ -65,7 +68,7 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
                 section, previous = section + 1, None
             continue
         of_style = latest.setdefault(marker.style, {})
-        sibling, its_section = of_style.get(indent) or of_style.get(indent + 1) or (None, -1)
+        sibling, sibling_section = of_style.get(indent) or of_style.get(indent + 1) or (None, -1)
         if marker.number is None and previous and not marker.certain:
             if marker.label == previous.label == "+":
                 marker.certain = previous.certain = True
@@ -74,17 +77,17 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
             dates = _is_date(sibling) + _is_date(marker)
             next_line = markers[-2] is sibling
-            is_near = its_section == section and not (_is_name(sibling) and _is_name(marker))
+            is_near = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
             if (dates == 1 and next_line) or (not dates and (is_near or sibling.certain)):
                 marker.certain = sibling.certain = True
-                sibling.continued = its_section == section
+                sibling.continued = sibling_section == section
         of_style[indent], previous = (marker, section), marker
     _unmark_footnote(lines, markers)
     return [marker if marker and marker.certain else None for marker in markers]
 
 
 def _unmark_footnote(lines: Sequence[str], markers: Sequence[Marker | None]) -> None:
-    """A text's only `* item` is a footnote if a single star above refers to it."""
+    """Treat a text's only `* item` as a footnote if a single star above refers to it."""
     starred = [(index, marker) for index, marker in enumerate(markers) if marker and marker.label == "*"]
     if len(starred) == 1:
         index, marker = starred[0]
@@ -92,7 +95,7 @@ def _unmark_footnote(lines: Sequence[str], markers: Sequence[Marker | None]) -> 
 
 
 def _is_name(marker: Marker) -> bool:
-    """Whether it may be an initial with a last name, as in "A. Müller (cash desk)"."""
+    """Whether the marker may be an initial with a last name, as in "A. Müller (cash desk)"."""
     words = re.split(r"[,:(]| [-–] ", marker.text, maxsplit=1)[0].split()
     return marker.style == "A" and marker.label.endswith(".") and all(word[0].isupper() for word in words)
 

@@ -16,7 +16,7 @@ from veltrix.texts.plurals import babel_locale
 
 NO_BREAK: Final = "\u00a0"
 _NARROW_NO_BREAK: Final = "\u202f"
-"""Many fonts lack it."""
+"""The narrow no-break space, which is replaced because many fonts lack it."""
 _UNAMBIGUOUS_SYMBOLS: Final = {"EUR": "€", "GBP": "£"}
 _CODE_BESIDE_DIGIT: Final = re.compile(r"(?<=[A-Z])(?=\d)|(?<=\d)(?=[A-Z])")
 _DOTTED_DAY_PERIOD: Final = re.compile(r"\b([ap])\.\s?m\.$")
@@ -42,7 +42,7 @@ _HOUSE_STYLES: Final = {
 
 @cache
 def regional(language: str, region: str) -> str:
-    """The language with the region, if it is official there: English pages in Germany are for foreigners."""
+    """Add the region to a language tag if the language is official there, so `en-US` but not `en-DE`."""
     style = _HOUSE_STYLES.get(language)
     if not region or (style and style.region == region):
         return language
@@ -92,13 +92,13 @@ def format_date(
 
 @lru_cache(maxsize=512)
 def format_month(month: int, language: str, year: int | None = None, *, short: bool = False) -> str:
-    """A month by itself. Polish, for one, has another form within a date."""
+    """Format a stand-alone month name, which in languages such as Polish differs from that within a date."""
     pattern = babel_locale(language).datetime_skeletons["yMMMM"] if year else "MMM" if short else "LLLL"
     return _apply(pattern, date(year or 1, month, 1), language)
 
 
 def weekday_names(language: str, width: str = "wide") -> list[str]:
-    """From Monday."""
+    """Return the names of the weekdays, starting with Monday."""
     names = babel_locale(language).days["format"][width]
     return [names[day] for day in range(7)]
 
@@ -111,7 +111,7 @@ def calendar_headings(language: str) -> list[str]:
 
 @lru_cache(maxsize=2_048)
 def format_time(at: time, language: str) -> str:
-    """`19:00` or `7:00 PM`. `p.m.` becomes `pm`, because many sentences put a full stop after a time."""
+    """Format a time as `19:00` or `7:00 PM`. `p.m.` becomes `pm`, because a full stop often follows."""
     if language in _HOUSE_STYLES:
         return f"{at:%H:%M}"
     text = _apply(babel_locale(language).time_formats["short"], at, language)
@@ -120,20 +120,23 @@ def format_time(at: time, language: str) -> str:
 
 @cache
 def decimal_point(language: str) -> str:
-    """For input fields. The region does not count, so that changing it cannot change a typed amount."""
+    """Return the decimal separator for input fields.
+
+    The region is ignored, so that changing it cannot change a typed amount.
+    """
     symbol = babel_locale(language.partition("-")[0]).number_symbols["latn"]["decimal"]
     return "," if symbol == "," else "."
 
 
 @lru_cache(maxsize=1_024)
 def format_count(number: int, language: str) -> str:
-    """`3,206`."""
+    """Format a number as `3,206`."""
     return _apply_to_number(babel_locale(language).decimal_formats[None].pattern, Decimal(number), language)
 
 
 @lru_cache(maxsize=256)
 def format_rate(rate: Decimal, language: str) -> str:
-    """0.075 as `7.5%`."""
+    """Format a rate such as 0.075 as `7.5%`."""
     pattern = re.sub("[#,]*0", "0.##", babel_locale(language).percent_formats[None].pattern)
     return _apply_to_number(pattern, rate, language)
 

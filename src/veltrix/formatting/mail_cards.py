@@ -1,4 +1,4 @@
-"""How mails show an event, or several dates of a series."""
+"""Builds the summary box (card) with which mails show an event, or several dates of a series."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WEB_ADDRESS: Final = re.compile(r"https?://(?:www\.)?([^\s/?#]+)\S*", re.IGNORE
 
 
 class ListedDate(NamedTuple):
-    """`url` leads to the ticket for it, and may be empty."""
+    """One date in a card's list. `url` links to its ticket and may be empty."""
 
     label: str
     url: str
@@ -26,10 +26,12 @@ class ListedDate(NamedTuple):
 
 
 class EventCard(NamedTuple):
-    """`month` and `day` are on the calendar tile. A venue that is a web address is shown as its host.
+    """The content of a card.
 
-    Several dates that differ only in their day, and share a `weekday`, are listed by `months`, and `when` has
-    their hours. Other dates are listed one by one.
+    `month` and `day` fill the calendar tile; a URL as venue is shown as its host.
+
+    Dates that differ only in their day and share a `weekday` are listed by `months`, with their hours in
+    `when`. Other dates are listed one by one.
     """
 
     title: str
@@ -45,7 +47,7 @@ class EventCard(NamedTuple):
 
 
 def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bool = False) -> EventCard:
-    """A pass takes place whenever its visits do, so its card has no time."""
+    """Return the card of one event. An event that sells passes is shown without a time."""
     venue = "" if spec.venue is None else spec.venue.best(locale)
     address = _WEB_ADDRESS.fullmatch(venue)
     place = address[1] if address else place_or_online(venue, spec, fmt.language)
@@ -65,10 +67,14 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
 def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     """The card of an event with the list of its days. It is hashable."""
     card = dates_card([(spec.on_day(day), "") for day in spec.scheduled_days()], fmt)
-    own = event_card(spec, locale, fmt)
+    whole_event = event_card(spec, locale, fmt)
     months = tuple((month, tuple(days)) for month, days in card.months)
     return card._replace(
-        title=own.title, venue=own.venue, venue_url=own.venue_url, months=months, dates=tuple(card.dates)
+        title=whole_event.title,
+        venue=whole_event.venue,
+        venue_url=whole_event.venue_url,
+        months=months,
+        dates=tuple(card.dates),
     )
 
 
@@ -98,7 +104,7 @@ def dates_card(
 
 
 def event_time(spec: EventSpec, fmt: Formatter) -> str:
-    """With the time zone only if people may attend from elsewhere."""
+    """Format the event's time, with the time zone only if people may attend remotely."""
     is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
     time = fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms(), short=not is_one_day)
     return _with_zone(time, spec, fmt, spec.starts_ms())
@@ -107,7 +113,7 @@ def event_time(spec: EventSpec, fmt: Formatter) -> str:
 def event_deadline(
     at_ms: int, spec: EventSpec, fmt: Formatter, word: Literal["until", "by"] = "until"
 ) -> str:
-    """With the time zone only if people may attend from elsewhere."""
+    """Format a deadline, with the time zone only if people may attend remotely."""
     return _with_zone(fmt.deadline(at_ms, spec.time_zone, word), spec, fmt, at_ms)
 
 
@@ -124,14 +130,14 @@ def _start(spec: EventSpec) -> datetime:
 
 
 def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
-    """Equal for dates with the same weekday and hours, wherever the reader is. None for several days."""
+    """Return a key that is equal for dates with the same weekday and hours, or None for a multi-day date."""
     start, end = _start(spec), local_datetime(spec.ends_ms(), spec.time_zone)
     offset = start.utcoffset() if may_attend_remotely(spec) else None
     return (start.weekday(), start.time(), end.time(), offset) if start.date() == end.date() else None
 
 
 def _by_month(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> list[tuple[str, list[ListedDate]]]:
-    """A month has its year if that is not the present one."""
+    """Group the dates by month. Month names include the year unless it is the current one."""
     starts = [(_start(spec), url) for spec, url in dates]
     return [
         (

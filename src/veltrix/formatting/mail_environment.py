@@ -25,7 +25,7 @@ _SELF_EXPLAINING: Final = ("refunded", "kept")
 
 
 class RenderedText(NamedTuple):
-    """`subject` is empty for a part of a mail."""
+    """A rendered mail, or a part of one, in which case `subject` is empty."""
 
     subject: str
     text: str
@@ -40,7 +40,7 @@ class _Isolated(dict[str, object]):
 
 
 def render_template(path: str, layout: str, language: str, values: Mapping[str, Any]) -> RenderedText:
-    """`{}` in the two paths stands for `txt` or `html`."""
+    """Render a template as text and HTML. `{}` in `path` and `layout` stands for `txt` or `html`."""
     rtl = direction(language) == "rtl"
     start, end = ("right", "left") if rtl else ("left", "right")
     colon = texts(language, "formats")["colon"]
@@ -65,13 +65,13 @@ def render_template(path: str, layout: str, language: str, values: Mapping[str, 
 def mail_wording(language: str, key: str, values: Mapping[str, object] = {}) -> str:
     """The text `mails/KEY` of the catalogues, filled in."""
     group, name = key.split("/")
-    found = texts(language, "mails")[group]
-    text = found[int(name) if isinstance(found, list) else name]
+    group_texts = texts(language, "mails")[group]
+    text = group_texts[int(name) if isinstance(group_texts, list) else name]
     return str(text.format_map(_Isolated(values) if direction(language) == "rtl" else values))
 
 
 def compile_layouts() -> None:
-    """Compile what all mails share. The template of one kind follows with its first mail."""
+    """Precompile the shared layouts. The template of each kind of mail is compiled on first use."""
     for suffix in _FORMATS:
         environment = _environment(suffix)
         for path in environment.list_templates():
@@ -106,10 +106,10 @@ def _one_line(text: str) -> str:
 
 
 def _without_blank_lines(html: str) -> str:
-    """Without the blank lines that template statements leave."""
+    """Remove the blank lines that template statements leave."""
     return "\n".join(line for line in html.split("\n") if line.strip()) + "\n"
 
 
 def _paragraphs(text: str) -> list[str]:
-    """Blank lines separate them."""
+    """Split a text at blank lines, and join the lines of each paragraph."""
     return [_one_line(paragraph) for paragraph in text.split("\n\n") if paragraph.strip()]

@@ -33,7 +33,7 @@ class Text:
 
 @dataclass(slots=True)
 class Table:
-    """The first row is the header. An alignment is `left`, `center` or `right`."""
+    """A table whose first row is the header. An alignment is `left`, `center` or `right`."""
 
     alignments: list[str]
     rows: list[list[str]]
@@ -135,7 +135,10 @@ class _Parser:
         self._open_items.append(items.items[-1])
 
     def _level(self, marker: Marker, indent: int) -> int:
-        """How many open items contain a new one. Word copies no indentation: there the style tells."""
+        """Return a new item's nesting depth.
+
+        Text from Word has no indentation, so the marker style decides.
+        """
         outer = sum(item.indent + 2 <= indent for item in self._open_items)
         peers = [item.marker for item in self._open_items[outer:] if item.indent <= indent + 1]
         styles = [peer.style for peer in peers]
@@ -190,7 +193,7 @@ def _continues(items: ItemList, marker: Marker) -> bool:
     first = items.items[0].marker
     if first.number is None or marker.number is None:
         return first.number is marker.number
-    all_ones = marker.number == items.items[-1].marker.number == 1  # Markdown counts for its writer
+    all_ones = marker.number == items.items[-1].marker.number == 1  # Markdown allows "1." throughout
     return marker.style == first.style and (all_ones or marker.number == first.number + len(items.items))
 
 

@@ -78,7 +78,7 @@ def inline_to_text(lines: Sequence[str]) -> str:
 
 
 def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Pairs of a kind and its value. An image becomes a link, so that nothing is loaded from other sites."""
+    """Yield parser events as (kind, value). Images become links, so that nothing loads from other sites."""
     source = "\n".join(_LINE_START + _escape_text(line.translate(_RESERVED)) for line in lines)
     events: Iterator[Any] = pyromark.events(source, options=pyromark.Options.ENABLE_STRIKETHROUGH)
     links, previous_kind = list[str](), ""
@@ -158,5 +158,5 @@ def _link_addresses(text: str) -> str:
 
 
 def _link_start(url: str) -> str:
-    """A link opens in a new tab, so that a half-filled form on the page is kept."""
+    """Return the opening tag of a link. It opens a new tab, so that a half-filled form is kept."""
     return f'<a href="{escape(url)}" target="_blank" rel="noopener nofollow">'

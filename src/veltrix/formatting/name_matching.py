@@ -16,7 +16,7 @@ _LETTERS: Final = str.maketrans(
         **{"ß": "ss", "ł": "l", "ø": "o", "đ": "d", "ð": "d", "þ": "th", "ı": "i", "æ": "ae", "œ": "oe"},
         **{"ħ": "h", "ς": "σ"},
     }
-)  # that Unicode does not decompose
+)  # letters that Unicode does not decompose
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 _REMOVED: Final = re.compile(
     "['\"`\u00b4\u00a8\u2018-\u201f\u2032-\u2036\u02b9-\u02bf\u00ab\u00bb\u2039\u203a\uff07\uff02"

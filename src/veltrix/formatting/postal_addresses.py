@@ -20,15 +20,18 @@ _FIELD: Final = re.compile("([^%]*)%([ACSZ])")
 _UNUSED: Final = re.compile("%[NODX]|(?<!%)[A-ZÅ]{4,}")
 """Names, districts, sorting codes, and the names of small countries."""
 _KEEPS_PREFIX: Final = frozenset({"AZ", "LT", "LU", "MD", "PR"})
-"""Elsewhere a prefix such as `CH-` is only for mail from abroad, or outdated."""
+"""Countries whose postcodes keep a prefix.
+
+Elsewhere a prefix such as `CH-` is outdated or only for mail from abroad.
+"""
 _TYPED_PREFIX: Final = re.compile(r"[A-Z]{1,3}(?=\d)")
 _REGION_BY_POSTCODE: Final = frozenset({"AU", "BR", "CA", "IT", "US"})
-"""Their addresses need the abbreviation of a state or province, and the postcode tells it."""
+"""Countries whose addresses need a state or province, which can be derived from the postcode."""
 _EAST_ASIAN: Final = re.compile("[\u3040-\u9fff\uac00-\ud7af]")
 
 
 class PostalAddress(NamedTuple):
-    """`region` is a state, province or county, and `country` a code of ISO 3166 or empty."""
+    """A postal address. `region` is a state, province or county; `country` is an ISO 3166 code or empty."""
 
     street: str
     postal_code: str
@@ -42,7 +45,7 @@ def needs_postcode(country: str) -> bool:
 
 
 def normalize_postcode(typed: str, country: str) -> str:
-    """`N1 1AA` for `n11aa`, `00-950` for `00950`, `20457` for `D-20457`."""
+    """Normalize a postcode: `n11aa` to `N1 1AA`, `00950` to `00-950`, `D-20457` to `20457`."""
     rules, plain = _rules(country), " ".join(typed.split())
     pattern, compact = rules.get("zip"), "".join(filter(str.isalnum, plain)).upper()
     if not pattern:
@@ -80,7 +83,7 @@ def _rules(country: str) -> Mapping[str, str]:
 
 
 def _spaced_like(code: str, example: str) -> str:
-    """With the example's space or hyphen, as far from the end."""
+    """Insert the example's space or hyphen into the code, at the same distance from the end."""
     separator = re.search("[ -]", example)
     if separator is None:
         return code
@@ -100,7 +103,7 @@ def _completed(layout: str, *, is_local: bool) -> str:
 
 
 def _fill(line: str, values: Mapping[str, str]) -> str:
-    """Punctuation stands only between two values."""
+    """Fill in one line of a layout, keeping punctuation only between two values."""
     text = ""
     for before, field in _FIELD.findall(line):
         if values[field]:
@@ -109,7 +112,7 @@ def _fill(line: str, values: Mapping[str, str]) -> str:
 
 
 def _region(address: PostalAddress, code: str) -> str:
-    """Empty if it was typed after the town, as in `San Francisco, CA`."""
+    """Return the region to print, or "" if the city already includes it, as in `San Francisco, CA`."""
     rules, region = _rules(address.country), address.region.strip()
     if address.country not in _REGION_BY_POSTCODE:
         return "" if fold_name(region) == fold_name(address.city) else region

@@ -188,8 +188,10 @@ def _digits_of(matrix: Sequence[Sequence[int]]) -> bytes:
 
 @cache  # there are 40 sizes
 def _png_frame(modules: int) -> tuple[Callable[[bytes], tuple[bytes, ...]], bytes, bytes, bytes]:
-    """What cuts pixels into rows, and the bytes before, between and after these. A row starts with its
-    filter. A module is several rows high; all but the first are the same as that above."""
+    """Return a function that splits pixels into rows, and the PNG bytes before, between and after the rows.
+
+    Each row starts with its filter type. A module is several rows high, and the later rows repeat the first.
+    """
     size, step = (modules + 1) // 2, MODULE_PIXELS * _row_octets(modules)
     margin = b"\xff" * (QUIET_MODULES // 2)
     start = b"\0" + margin
@@ -200,7 +202,7 @@ def _png_frame(modules: int) -> tuple[Callable[[bytes], tuple[bytes, ...]], byte
 
 
 class _Mode(NamedTuple):
-    """`count_bits`: the size of the number of characters, up to version 9 and above."""
+    """An encoding mode. `count_bits` is the width of the character count up to version 9, and above it."""
 
     indicator: int
     count_bits: tuple[int, int]
@@ -231,7 +233,7 @@ class _Message(NamedTuple):
 
 
 def _message(text: str) -> _Message | None:
-    """None if the text needs a version above 10."""
+    """Encode a text in the smallest version that fits, or return None if it needs a version above 10."""
     mode, count, bits, length = _encode(text)
     for version, blocks in _BLOCKS.items():
         count_bits = mode.count_bits[version > 9]

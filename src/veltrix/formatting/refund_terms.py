@@ -46,7 +46,7 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
 
 
 def discount_text(discount: QuantityDiscount, titles: Sequence[str], language: str) -> str:
-    """`titles` are those of its tickets, unless it is for all."""
+    """Describe a quantity discount. `titles` names its ticket types, and is empty if it applies to all."""
     words = texts(language, "pages")["quantity_discount"]
     kind = "all" if discount.all_tickets else "further"
     count = discount.min_tickets if discount.all_tickets else discount.min_tickets - 1

@@ -25,7 +25,7 @@ _INVISIBLE: Final = (
     "\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff"
 )
 _BREAKS: Final = "\t\n\x0b\x0c\r\x85\u2028\u2029"
-# Beside spaces, printable ASCII except the backslash of JSON, and the letters of Europe and East Asia.
+# Matches anything but spaces, printable ASCII without the backslash, and European and East Asian letters.
 _NOT_USUAL: Final = re.compile(
     "[^ -\\[\\]-~\u00a1-\u00ac\u00ae-\u034e\u0370-\u058f\u3041-\u30ff\u4e00-\u9fff\uac00-\ud7a3]"
 )
@@ -120,7 +120,7 @@ def has_visible_text(text: str) -> bool:
 
 
 def has_encoding_error(text: str) -> bool:
-    """Whether it has a NUL or half of a surrogate pair, which a decoding error causes."""
+    """Whether the text has a NUL or half of a surrogate pair, which a decoding error causes."""
     return _BROKEN.search(text) is not None
 
 

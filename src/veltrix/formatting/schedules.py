@@ -21,10 +21,12 @@ class DayTile(NamedTuple):
 
 
 class Schedule(NamedTuple):
-    """`title` names the days, and `brief` also says when they begin. Days that follow each other without a
-    gap, as at a conference, have no `tiles`. `notes` are about days that are moved, cancelled, or have other
-    `hours`. Once some days are over, `day_count` and `brief` are about the others. `summary` is `brief`
-    with the hours of the day that it names."""
+    """The description of an event's days.
+
+    `title` names the days, `brief` adds when they begin, and `summary` adds that day's hours. Consecutive
+    days, as at a conference, have no `tiles`. `notes` describe days that are moved, cancelled or have unusual
+    hours. Once some days are over, `day_count` and `brief` cover only the remaining ones.
+    """
 
     title: str
     brief: str
@@ -39,7 +41,10 @@ class Schedule(NamedTuple):
 def describe_days(
     days: Sequence[Day], zone: str, fmt: Formatter, *, is_cancelled: bool = False
 ) -> Schedule | None:
-    """None for an event without days. A cancelled event has no days left."""
+    """Describe the days, or return None if there are none.
+
+    No remaining days are counted if `is_cancelled`.
+    """
     scheduled = [day for day in days if not day.cancelled]
     if not scheduled:
         return None

@@ -1,4 +1,4 @@
-"""Names reserved seats."""
+"""Formats labels for reserved seats, rows and price areas."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from veltrix.texts import texts
 
 
 def spots_label(keys: Iterable[str], language: str) -> str:
-    """`Stalls · Row E, seats 9, 10`. Three or more numbers in sequence become a range."""
+    """Label seats as `Stalls · Row E, seats 9, 10`. Three or more consecutive numbers become a range."""
     rows: dict[tuple[str, str], list[str]] = {}
     for section, row, number in map(split_spot, keys):
         rows.setdefault((section, row), []).append(number)
@@ -32,7 +32,7 @@ def row_label(section: str, row: str, count: int, seats: str, language: str) -> 
 
 
 def ticket_spots_label(spec: EventSpec, keys: Iterable[str], language: str) -> str:
-    """Also names the companion seats that come with wheelchair spaces."""
+    """Label the seats of tickets, including the companion seats that come with wheelchair spaces."""
     hall, named = hall_of(spec), list(keys)
     companions = [hall.companion_of(hall.spots[key]) for key in named if hall and key in hall.spots]
     return spots_label(named + [seat.key for seat in companions if seat], language)

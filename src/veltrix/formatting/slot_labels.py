@@ -1,4 +1,4 @@
-"""Names time slots, and the seats that have one."""
+"""Formats labels for time slots, and for the tickets and add-ons that have one."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from veltrix.formatting.formatter import Formatter
 
 
 def slot_time(spec: EventSpec, slot: Slot, fmt: Formatter) -> str:
-    """`14:00 to 15:30`, with the day if the event has several."""
+    """Format a slot's time as `14:00 to 15:30`, with the day if the event has several."""
     if spec.starts_local[:10] == spec.ends_local[:10]:
         return fmt.hours(slot.starts_ms, slot.ends_ms, spec.time_zone)
     return fmt.when(slot.starts_ms, spec.time_zone, slot.ends_ms, short=True)
@@ -22,7 +22,7 @@ def slot_place(slot: Slot, language: str) -> str:
 
 
 def slot_label(spec: EventSpec, slot: Slot, fmt: Formatter, title: str = "") -> str:
-    """`Knots (14:00 to 15:30, Room 2)`."""
+    """Label a slot as `Knots (14:00 to 15:30, Room 2)`."""
     details = fmt.comma.join(filter(None, (slot_time(spec, slot, fmt), slot_place(slot, fmt.language))))
     return f"{title or slot.title.best(fmt.language)} ({details})"
 
@@ -34,8 +34,11 @@ def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
 
 
 def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
-    """The name of a `Seat.kind`. An add-on in a slot has the name of its programme item. A ticket has
-    both names if it could choose between items."""
+    """Label a `Ticket.kind`.
+
+    An add-on in a slot is named after its programme item. A ticket shows both its type and the item if there
+    was a choice of items.
+    """
     key, slot_key = split_seat_kind(kind)
     ticket_type, slot = spec.category(key), find_slot(spec, slot_key)
     if ticket_type is None:

@@ -1,4 +1,4 @@
-"""Tells from its link to join, or else from its venue, whether an event is online, and who may join."""
+"""Determines from its join link and venue whether an event is online, and decides who gets the link."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _PUNCTUATION: Final = re.compile(r"[,;()]|: | [-–] ")
 
 
 class Attendance(StrEnum):
-    """The values are those of schema.org's attendance modes."""
+    """How people attend an event. The values are those of schema.org's attendance modes."""
 
     IN_PERSON = "Offline"
     ONLINE = "Online"
@@ -33,7 +33,7 @@ class Attendance(StrEnum):
 
 
 def join_url_for(event: Event, registration: Registration, seat: int | None = None) -> str:
-    """The link to join, if the registration, or the guest of one `seat`, may have it. A pass is no ticket."""
+    """Return the join link if the registration, or its ticket number `seat`, may have it. Passes get none."""
     spec = event.spec
     if seat is not None and all(ticket.number != seat for ticket in registration.tickets()):
         return ""
@@ -43,8 +43,11 @@ def join_url_for(event: Event, registration: Registration, seat: int | None = No
 
 
 def may_join(event: Event, registration: Registration) -> bool:
-    """Whether it has valid tickets. Without paying, anybody can make a test order or choose to pay at the
-    door. Only the organizer can let somebody join who pays later."""
+    """Whether the registration's tickets entitle it to the join link.
+
+    Test orders and unpaid public orders for payment at the door do not, because anybody can place them for
+    free.
+    """
     if (
         registration.status is not RegistrationStatus.CONFIRMED
         or registration.is_practice
@@ -67,12 +70,12 @@ def may_attend_remotely(spec: EventSpec) -> bool:
 
 
 def is_joined_by_link(spec: EventSpec) -> bool:
-    """Whether it has no door at which a ticket would be scanned."""
+    """Whether the event is only online, so that no ticket is scanned."""
     return spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE
 
 
 def with_https(typed: str) -> str:
-    """People type web addresses without their scheme."""
+    """Add `https://` to a web address that was typed without a scheme."""
     text = typed.strip()
     return f"https://{text}" if _HOST_FIRST.match(text) else text
 
@@ -89,15 +92,20 @@ def attendance_with(venue: Text | None, join_url: str | None) -> Attendance:
 
 
 def place_or_online(place: str, spec: EventSpec, language: str) -> str:
-    """The name of the event's place. It says so if there is a link to join, unless the venue does."""
+    """Return the place, adding that the event is online if it has a join link and the venue does not say
+    so.
+    """
     if spec.join_url is None or _attendance_at(spec.venue) is not Attendance.IN_PERSON:
         return place
     return str(texts(language, "pages")["place_or_online" if place else "place_online"].format(place=place))
 
 
 def _attendance_at(venue: Text | None) -> Attendance:
-    """Only a whole part of the venue can say "online", never a word in a name. What follows a leading
-    "Online," is a remark; any other combination with a place is hybrid."""
+    """Infer the attendance mode from the venue's text.
+
+    "Online" counts only as a whole part of the text, not as a word in a name. Text after a leading "Online,"
+    is a remark; any other combination with a place is hybrid.
+    """
     text = "" if venue is None else venue.best().strip()
     if _MEETING_ROOM.fullmatch(text):
         return Attendance.ONLINE

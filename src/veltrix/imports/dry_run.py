@@ -86,19 +86,19 @@ class DryRun:
         request: RegisterBody,
         form_version: int,
         arrangement: Arrangement | UnsetType,
-        spot_planner: SeatPlanner | None,
+        seat_planner: SeatPlanner | None,
     ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
-        categories = tuple(ticket.category for ticket in request.seats)
-        body = Register(row.person, _EMPTY_PAYLOAD, categories, form_version, None, Source.IMPORT)
+        type_keys = tuple(ticket.category for ticket in request.seats)
+        body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, None, Source.IMPORT)
         body.arrangement = arrangement
         add_seat_choices(request, body)
-        if spot_planner:
-            spot_planner.add_wishes(body)
+        if seat_planner:
+            seat_planner.add_wishes(body)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )
@@ -109,7 +109,7 @@ class DryRun:
         return decision, result.facts[decision.own_seq - decision.first_seq].registration
 
     async def _load_person(self, person: str) -> Person:
-        """A person's current numbers of registrations and seats; loaded only if the event limits them."""
+        """A person's current numbers of registrations and tickets; loaded only if the event limits them."""
         if not self._event.event.spec.limits_people:
             return Person()
         row_filter = Filter(self._event.event.id, frozenset(ACTIVE), person)

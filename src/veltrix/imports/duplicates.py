@@ -31,8 +31,9 @@ _REGISTER: Final = "register"
 
 @dataclass(frozen=True, slots=True)
 class RowIdentity:
-    """What identifies a row. `person`: the keyed hash of the e-mail address. `name` is normalized and
-    `categories` are sorted. `command`: the id of the row's command. `order`: its number elsewhere."""
+    """The identity of a row: the keyed hash of its address (`person`), its normalized name, its sorted
+    ticket types (`categories`), its command id, and its order number in the exporting product.
+    """
 
     person: str
     name: str
@@ -45,7 +46,7 @@ class RowIdentity:
 class _ExistingRegistration:
     command: str
     name: str | None
-    """None if it was erased."""
+    """The normalized name, or None if the person was erased."""
     categories: tuple[str, ...]
     registration: Registration
     order: str

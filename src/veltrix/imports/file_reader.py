@@ -98,7 +98,10 @@ class ImportList:
 
 
 def is_ndjson(raw: bytes, *, labelled: bool) -> bool:
-    """Whether a file is NDJSON. `labelled`: by its Content-Type; the content decides if it disagrees."""
+    """Whether a file is NDJSON.
+
+    `labelled` says that its Content-Type claims so, which the content overrides.
+    """
     return not is_workbook(raw) if labelled else raw.removeprefix(b"\xef\xbb\xbf").lstrip()[:1] == b"{"
 
 
@@ -124,7 +127,7 @@ def read_ndjson(raw: bytes, rows_max: int) -> ImportList:
 def build_read_options(
     spec: EventSpec, rows_max: int, charset: str = "", unknown_columns: str = "", dates: str = ""
 ) -> ReadOptions:
-    """The options for the reader process, with the event's categories and questions in all their
+    """The options for the reader process, with the event's ticket types and questions in all their
     languages."""
     hall = hall_of(spec)
     return ReadOptions(

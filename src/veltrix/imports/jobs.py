@@ -282,7 +282,10 @@ class ImportJobs:
         return 0 if context.stopping else None
 
     async def _keep_upload(self, context: _Context, until_ms: int | None) -> None:
-        """Keep the list through an outage; with None, only as long as any upload."""
+        """Retain the upload until `until_ms`, so that it survives an outage.
+
+        None restores its normal expiry.
+        """
         record = await self._uploads.get(context.organizer, context.params.upload)
         if record is None:
             return
@@ -293,8 +296,11 @@ class ImportJobs:
             await self._uploads.change(record, record.value, expires_ms=expires_ms)
 
     async def _process_rows(self, context: _Context) -> None:
-        """Raises `Problem` if an outage kept a row from being decided. The others keep their results when the
-        step is repeated."""
+        """Run the import and record each row's result.
+
+        Raises `Problem` if an outage left a row undecided; the other rows keep their results when the step is
+        retried.
+        """
         job, reports = context.job, self._reports
         params = context.params
         reports.reset(context)
@@ -362,7 +368,7 @@ class ImportJobs:
         return await read_spreadsheet(self._isolation, raw, read_options)
 
     async def _load_upload(self, organizer: str, event: str, upload_id: str) -> _StoredUpload:
-        """Raises `Problem` unknown_file if the event has no such upload."""
+        """Load an upload of the event. Raises `Problem` unknown_file if there is none."""
         record = await self._uploads.get(organizer, upload_id)
         if record is None or record.document.event != event:
             raise Problem("unknown_file")
@@ -408,16 +414,16 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})
         elif mapped.count(field) > 1:
             yield FieldFault(f"/columns/{column}", "twice")
-    categories = [ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None]
-    if body.category and body.category not in categories:
-        yield FieldFault("/category", "wrong_value", {"expected": ", ".join(categories)})
+    type_keys = [ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None]
+    if body.category and body.category not in type_keys:
+        yield FieldFault("/category", "wrong_value", {"expected": ", ".join(type_keys)})
     keys = [ticket_type.key for ticket_type in event.spec.categories]
     if not set((body.tickets or {}).values()) <= {"", *keys}:
         yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(keys)})
     for name in ("name", "email"):
         if name not in present_fields(mapped):
             yield FieldFault(f"/{name}", "not_chosen")
-    if "categories" not in mapped and not body.category and len(categories) > 1:
+    if "categories" not in mapped and not body.category and len(type_keys) > 1:
         yield FieldFault("/category", "not_chosen")
     date_fields = {
         f"answers.{question.key}"
@@ -432,7 +438,7 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
 
 
 def _is_interrupted(row: RowReport) -> bool:
-    """A row that fails because of a defect is reported instead, and does not hold up the import."""
+    """Whether a row needs a retry. A row that fails with an internal error is only reported."""
     return row.result == "undecided" or (row.result == "failed" and row.problem != TYPE_PREFIX + INTERNAL)
 
 

@@ -88,8 +88,7 @@ class ImportOptions:
 
 @dataclass(slots=True)
 class _ValidatedRow:
-    """A row after validation: with a `problem`, or with its body, its identity (`wanted`) and its form
-    `version`."""
+    """A row after validation: either with a `problem`, or with its body, identity and form `version`."""
 
     row: ImportRow
     problem: Problem | None = None
@@ -125,8 +124,8 @@ def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
         return name[:_SHOWN_CHARS], email[:_SHOWN_CHARS]
 
     tickets = [
-        ListedTicket(seat.category[:_SHOWN_CHARS], seat.addons, *name_and_email(seat.attendee))
-        for seat in body.seats[: limits.SEATS_PER_REGISTRATION_MAX]
+        ListedTicket(ticket.category[:_SHOWN_CHARS], ticket.addons, *name_and_email(ticket.attendee))
+        for ticket in body.seats[: limits.SEATS_PER_REGISTRATION_MAX]
     ]
     amount = str(body.metadata.get(AMOUNT_KEY, ""))
     return ListedPerson(*name_and_email(body.contact), tickets, row.arrangement or None, amount)
@@ -164,15 +163,15 @@ class Importer:
         self._intake = intake
 
     async def may_arrange(self, cached_event: CachedEvent) -> bool:
-        """Whether the event's rules know arrangements."""
+        """Whether the event's rules version supports payment arrangements."""
         return await self._submitter.gateway.has_journal(cached_event.partition)
 
     async def may_map_statuses(self, cached_event: CachedEvent) -> bool:
-        """Whether every process can read a job that maps them."""
+        """Whether every process can read an import job that maps statuses."""
         return await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_LIST_IMPORTS)
 
     def prepare(self, import_spec: ImportSpec) -> ImportRun:
-        """Nothing is imported until the run's report is read."""
+        """Create an import run, which starts only when its report is read."""
         return ImportRun(
             self._ports,
             self._settings,
@@ -300,7 +299,7 @@ class ImportRun:
         return rows
 
     def _arrangement(self, row: ImportRow, body: RegisterBody) -> Arrangement | UnsetType:
-        """The row's arrangement, unless its seats are free and confirmed anyway."""
+        """The row's arrangement, unless its tickets are free and confirmed anyway."""
         spec = self._entry.event.spec
         ticket_types = (
             spec.category(key) for ticket in body.seats for key in (ticket.category, *(ticket.addons or ()))
@@ -545,10 +544,10 @@ class ImportRun:
         return report
 
     def _unknown_category_report(self, row: ImportRow) -> RowReport:
-        tickets = [
+        ticket_types = [
             ticket_type for ticket_type in self._entry.event.spec.categories if ticket_type.addon_to is None
         ]
-        expected = ", ".join(ticket_type.title.best(self._call.language) for ticket_type in tickets)
+        expected = ", ".join(ticket_type.title.best(self._call.language) for ticket_type in ticket_types)
         return self._refusal_report(
             row,
             Refusal.UNKNOWN_CATEGORY,

@@ -17,7 +17,10 @@ class SeatPlanner:
         self._occupancy = Occupancy(hall, taken_or_named)
 
     def add_wishes(self, register: Register) -> None:
-        """If only named seats remain, the decider chooses among them: earlier rows still come first."""
+        """Request seats that no other row names for the tickets without one (`Register.spots`).
+
+        If only named seats remain, the choice is left to the decider, so that earlier rows still come first.
+        """
         wishes = list(register.spots or [None] * len(register.categories))
         pool_by_ticket = {
             index: pool

@@ -47,7 +47,7 @@ class SeatingPlanOut(msgspec.Struct):
 
 
 class UnreadablePlan(Problem):
-    """A file that is no hall yet. Other fields for its `columns` may make it one."""
+    """Raised if a file cannot be read as a seating plan. Mapping its `columns` differently may help."""
 
     def __init__(self, columns: list[SeenColumn], *faults: FieldFault) -> None:
         super().__init__("invalid_body", errors=faults or [FieldFault("", "no_seating_plan")])
@@ -113,7 +113,7 @@ def _fault(error: HallError, row: FileRow) -> FieldFault:
 
 
 def _lines(rows: list[FileRow]) -> Iterator[str]:
-    """Two lines for each row. The only section of a plan needs no name."""
+    """Yield a section line and a seat line for each row. A plan's only section is left unnamed."""
     pools, has_sections = _pool_keys(rows), len({row.section for row in rows}) > 1
     for row in rows:
         seats = " ".join(f"[{pools[seat.area]}] {_with_kind(seat)}" for seat in row.seats)

@@ -1,4 +1,4 @@
-"""Adds a ticket to a registration: any for organizers, and a companion's for invited guests."""
+"""Adds a ticket to a registration. Organizers can add any ticket, and invited guests can add companions."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class AddedTickets:
         return await self._registrations.submit_action(request, "seats", subject, command, body)
 
     async def command(self, subject: RegistrationAccess, category: str) -> AddTicket:
-        """Raises `Problem` for a link without an invitation."""
+        """Build the `AddTicket` command. Raises `Problem` if the caller uses a link and has no invitation."""
         if subject.link is None:
             return AddTicket(subject.registration.id, category)
         allowance = await self._invitations.allowance(subject.entry.event, subject.registration)

@@ -1,5 +1,8 @@
-"""Reads names and e-mail addresses from a pasted text. What has a row of headings is a table, and is read as
-an import is. Other lines are recipients (`recipient_lines.py`). `email_addresses` validates the result."""
+"""Reads names and e-mail addresses from pasted text, without validating the addresses.
+
+Text below a row of headings is read as a table, like an import. Other lines are read as mail recipients
+(`recipient_lines.py`).
+"""
 
 from __future__ import annotations
 
@@ -66,8 +69,11 @@ def _is_heading(line: str, matcher: HeadingMatcher) -> bool:
 
 
 def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
-    """A name on a line of its own belongs to a single address on the next, unless the one before lacks a
-    name: then names may follow their addresses."""
+    """Read lines without headings.
+
+    A name on its own line belongs to a single address on the next line, unless the previous address lacks a
+    name, in which case names may follow their addresses.
+    """
     name, lacks_name = "", False
     for line in filter(str.strip, _with_whole_names(lines)):
         is_single = line.count("@") == 1 and "," not in line.strip(", ")

@@ -1,5 +1,8 @@
-"""The answers to invitations. Yes is a registration, so answers are derived and cannot disagree with the
-guest list. Only a no without a registration is stored."""
+"""Determines the answers to invitations, and handles declining.
+
+Accepting creates a registration, so answers are derived from the guest list and cannot disagree with it. Only
+a decline without a registration is stored.
+"""
 
 from __future__ import annotations
 
@@ -41,13 +44,22 @@ class OpenedInvitation(NamedTuple):
 
     @property
     def cancellable(self) -> Registration | None:
-        """The registration that a no cancels. Whoever the mail was forwarded to can say no, so it is only a
-        free one that this link made. All others are cancelled on their own page."""
+        """The registration that declining would cancel, if any.
+
+        Anybody with a forwarded mail can decline, so only a free registration made with this link qualifies.
+        """
         if len(self.registrations) != 1:
             return None
-        (own,) = self.registrations
-        is_from_link = own.invitation == self.invitation.number and own.person == self.invitation.person
-        return own if is_from_link and not own.has_price() and not own.is_passed_on else None
+        (registration,) = self.registrations
+        is_from_link = (
+            registration.invitation == self.invitation.number
+            and registration.person == self.invitation.person
+        )
+        return (
+            registration
+            if is_from_link and not registration.has_price() and not registration.is_passed_on
+            else None
+        )
 
 
 def answer_of(invitation: Invitation, guests: GuestList) -> InvitationAnswer:
@@ -64,7 +76,7 @@ def registration_of(invitation: Invitation, guests: GuestList) -> str | None:
 
 
 def has_expired(invitation: Invitation, guests: GuestList) -> bool:
-    """Whether it has no answer because a reservation has expired."""
+    """Whether the invitation is unanswered because its reservation expired."""
     last_ms = max(
         guests.expired_ms.get(invitation.person, 0), guests.expired_ms.get(str(invitation.number), 0)
     )
@@ -72,7 +84,7 @@ def has_expired(invitation: Invitation, guests: GuestList) -> bool:
 
 
 def may_remind(invitation: Invitation, delivery: InvitationDelivery, now_ms: int) -> bool:
-    """Whether it gets a reminder if it has no answer."""
+    """Whether an unanswered invitation may get a reminder now."""
     if delivery is InvitationDelivery.UNDELIVERABLE:
         return False
     has_one_left = invitation.reminders < limits.INVITATION_REMINDERS_MAX and not invitation.is_suppressed
@@ -101,31 +113,31 @@ class InvitationAnswers:
         """The events whose answers may have changed, with their organizers, until `reviews.py` takes them."""
 
     async def guest_list(self, event: str) -> GuestList:
-        """For the answers of all invitations."""
+        """Return the event's complete guest list, from which the answers of all invitations are derived."""
         while not (guests := await self._people.guest_list(event)).complete:
             pass  # each call waits briefly while the search index is loading
         return guests
 
     async def is_unanswered(self, event: str, invitation: Invitation, uses: Mapping[str, int]) -> bool:
-        """For a single invitation. `uses` are the event's counters."""
+        """Whether one invitation has no answer. `uses` is the result of `counters`."""
         if invitation.declined_ms or is_invitation_used(uses, invitation.number):
             return False
         return (await self._look_up(event, invitation))[0] is InvitationAnswer.NONE
 
     async def has_ordered(self, event: str, invitation: Invitation) -> bool:
-        """Also if that is an application, or has ended."""
+        """Whether the invitee has a registration, including an application or an ended one."""
         return bool((await self._look_up(event, invitation))[1])
 
     async def has_active_registration(self, event: str, invitation: Invitation) -> bool:
-        """An application counts too."""
-        return any(found.status in ACTIVE for found in (await self._look_up(event, invitation))[1])
+        """Whether the invitee has an active registration or application."""
+        return any(order.status in ACTIVE for order in (await self._look_up(event, invitation))[1])
 
     async def counters(self, event: str) -> Mapping[str, int]:
         view = await self._queries.event(event)
         return {} if view is None else view.code_uses
 
     async def open(self, link: str) -> OpenedInvitation:
-        """Raises `Problem` unknown_invitation."""
+        """Load the invitation of a link with its answer. Raises `Problem` unknown_invitation."""
         content = self._signer.read_invitation(link)
         view = None if content is None else await self._queries.event(content.event)
         if view is None:
@@ -144,7 +156,10 @@ class InvitationAnswers:
         return OpenedInvitation(entry, view, link, invitation, message, answer, active, is_used)
 
     async def decline(self, request: HttpRequest, opened: OpenedInvitation) -> None:
-        """Say no. Raises `Problem` if that would have to cancel a registration, and cannot."""
+        """Decline an invitation.
+
+        Raises `Problem` if it has a registration that cannot be cancelled this way.
+        """
         if opened.cancellable is not None:
             await self._cancel(request, opened, opened.cancellable)
         elif opened.answer is InvitationAnswer.YES:

@@ -1,4 +1,4 @@
-"""What became of the mails of invitations."""
+"""Looks up the delivery status of invitation mails."""
 
 from __future__ import annotations
 
@@ -13,10 +13,13 @@ from veltrix.records.invitations import Invitation
 async def deliveries_of(
     store: Deliveries, invitations: Sequence[Invitation]
 ) -> dict[int, InvitationDelivery]:
-    """By the invitations' numbers. A reminder has the same link, so any one mail is enough."""
+    """Return the delivery status by invitation number.
+
+    Any accepted mail counts, as all have the same link.
+    """
     ids = {mail: direct_mail_id(mail, EMAIL) for invitation in invitations for mail in invitation.mails}
-    found = await store.search(Wanted(ids=tuple(ids.values())), None, len(ids)) if ids else []
-    statuses = {delivery.notice.seq: delivery.shown_status for delivery in found}
+    deliveries = await store.search(Wanted(ids=tuple(ids.values())), None, len(ids)) if ids else []
+    statuses = {delivery.notice.seq: delivery.shown_status for delivery in deliveries}
     return {
         invitation.number: _delivery(invitation, [statuses.get(mail) for mail in invitation.mails])
         for invitation in invitations

@@ -1,4 +1,4 @@
-"""Turns what stands beside a pasted address into a name to greet. An uncertain name stays empty."""
+"""Extracts a name for the greeting from the text beside a pasted address. An uncertain name stays empty."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _NO_NAME: Final = re.compile(r"[@()\[\]<>\"=:;|/?!]|\w\.[a-z]{2}")
 
 
 def display_name(text: str, address: str, *, is_last_first: bool = False) -> str:
-    """Given name first, without a department: `Wolf, Tom, Dr. (Sales)` is `Dr. Tom Wolf`."""
+    """Normalize a display name, so that `Wolf, Tom, Dr. (Sales)` becomes `Dr. Tom Wolf`."""
     text = " ".join(sanitize_line(_decoded(unquote(text.strip()[: 2 * limits.NAME_MAX_CHARS]))).split())
     text = _REMARK.sub("", text).strip(_AROUND) or text.strip(_AROUND + "()[]")
     parts = [part for part in map(str.strip, text.split(",")) if part and not _SUFFIX.fullmatch(part)]
@@ -48,8 +48,10 @@ def display_name(text: str, address: str, *, is_last_first: bool = False) -> str
 
 
 def name_among(cells: Sequence[str], address: str, leading: int) -> str:
-    """The name in a row without headings, whose first `leading` cells stand before the address. The address
-    tells a name from a company or a town."""
+    """Find the name in a row without headings, whose first `leading` cells precede the address.
+
+    The address is used to distinguish a name from a company or a town.
+    """
     names = [name for cell in cells[: limits.PASTED_COLUMNS_MAX] if (name := display_name(cell, address))]
     names = [name for name in names if not any(map(str.isdigit, name))]
     matching = [name for name in names if occurs_in(name, address)]
@@ -79,7 +81,7 @@ def occurs_in(name: str, address: str) -> bool:
 
 
 def _decoded(text: str) -> str:
-    """The source of a mail has encoded words (RFC 2047)."""
+    """Decode the RFC 2047 encoded words that appear in text copied from a mail's source."""
     try:
         return str(make_header(decode_header(text))) if "=?" in text else text
     except (HeaderParseError, LookupError, ValueError):

@@ -1,4 +1,4 @@
-"""The API operations of invited people. They say yes by registering with their `invitation`."""
+"""The API operations for invitees: read and decline. They accept by registering with their `invitation`."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ async def count_invitations(
     now_ms: int,
     visit: Callable[[Invitation, InvitationAnswer, InvitationDelivery], None] | None = None,
 ) -> InvitationCounts:
-    """`visit` gets each invitation with its answer and delivery, the newest first."""
+    """Count an event's invitations by answer, calling `visit` for each one, newest first."""
     counts = InvitationCounts()
     async for block in store.blocks(event.organizer, event.id):
         deliveries = await deliveries_of(notices, block.invitations)
@@ -109,7 +109,7 @@ class InvitationListOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list_invitations(self, key: ApiKey, query: Query, event: Event) -> InvitationPage:
-        limit, wanted, words = page_size(query), query.get("answer"), query.get("q", "")
+        limit, answer_filter, words = page_size(query), query.get("answer"), query.get("q", "")
         for name, values in (("answer", _ANSWERS), ("delivery", _DELIVERIES)):
             if query.get(name) not in (None, *values):
                 raise invalid_query(name, "wrong_value", expected=", ".join(values))
@@ -120,7 +120,7 @@ class InvitationListOperations:
             deliveries[delivery] += 1
             if (
                 len(page) <= limit
-                and wanted in (None, answer)
+                and answer_filter in (None, answer)
                 and query.get("delivery") in (None, delivery)
                 and (before is None or invitation.number < before)
                 and matches_words(invitation, words)
@@ -185,7 +185,7 @@ class InvitationListOperations:
             raise Problem("unknown_invitation")
 
     async def _guest_list(self, event: Event) -> GuestList:
-        """It is not read for an event without invitations."""
+        """Load the guest list, or return an empty one if the event has no invitations."""
         has_invitations = await self._store.last_number(event.organizer, event.id)
         return await self._answers.guest_list(event.id) if has_invitations else GuestList()
 

@@ -87,8 +87,8 @@ class InvitationOperations:
     async def preview(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> InvitationPreview:
-        wanted, entry = await _read_body(body), await self._inviting_event(request)
-        recipients = await self._selector.select(key, entry, wanted)
+        selection, entry = await _read_body(body), await self._inviting_event(request)
+        recipients = await self._selector.select(key, entry, selection)
         return InvitationPreview(
             len(recipients.invitations),
             recipients.doubtful + recipients.clear[: limits.INVITATION_PREVIEW_ROWS],
@@ -113,11 +113,11 @@ class InvitationOperations:
     async def invite(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> Created[JobOut]:
-        """The job is stored before the invitations, so that they are also sent if this process dies."""
-        wanted, entry = await _read_body(body), await self._inviting_event(request)
+        """Create invitations. The sending job is stored first, so that they are sent even after a crash."""
+        selection, entry = await _read_body(body), await self._inviting_event(request)
         event = entry.event
         async with self._locks.hold(event.organizer, f"invite-{event.id}") as lock:
-            invitations = (await self._selector.select(key, entry, wanted)).invitations
+            invitations = (await self._selector.select(key, entry, selection)).invitations
             first, now_ms = await self._store.next_number(event, len(invitations)), self._clock.now_ms()
             params = SendingParams(first, first + len(invitations) - 1)
             if params.last > limits.INVITATIONS_PER_EVENT_MAX:
@@ -136,11 +136,11 @@ class InvitationOperations:
                     due_ms=now_ms + limits.INVITATION_JOB_DELAY_MS,
                 )
             for invitation in invitations:
-                invitation.invited_ms, invitation.companions = now_ms, wanted.companions
-                invitation.host, invitation.answer_by = wanted.host, wanted.answer_by
+                invitation.invited_ms, invitation.companions = now_ms, selection.companions
+                invitation.host, invitation.answer_by = selection.host, selection.answer_by
             if invitations:
                 await self._reviews.follow(event)
-                await self._store.add(event, first, invitations, wanted.message)
+                await self._store.add(event, first, invitations, selection.message)
         return job_created(await self._jobs.run_now(job, 0), request.language)
 
     @Operation(
@@ -179,7 +179,7 @@ class InvitationOperations:
         )
 
     async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
-        """Raises `Problem` if nobody could accept an invitation to the event."""
+        """Load the request's event. Raises `Problem` if nobody could accept an invitation to it."""
         entry = await self._event_cache.latest((await load_own_event(self._event_cache, request)).event.id)
         if reason := closed_reason(entry.event, self._clock.now_ms()):
             raise Problem(reason.value)
@@ -190,7 +190,7 @@ class InvitationOperations:
 
 
 async def _read_body(unread: UnreadBody[InvitationsIn]) -> InvitationsIn:
-    """The addresses keep their tabs and line breaks."""
+    """Read and sanitize the body, except for the addresses, whose tabs and line breaks matter."""
     body = await unread.read_unsanitized()
     for field, text in (("/message", body.message), ("/host", body.host)):
         if has_encoding_error(text):

@@ -1,4 +1,4 @@
-"""Invitations in a person's data export and erasure, also of somebody who never registered."""
+"""Includes invitations in a person's data export and erasure, even if the person never registered."""
 
 from __future__ import annotations
 

@@ -22,12 +22,12 @@ class InvitationQuota:
         record = await self._records.get(organizer, str(self.next_day_ms()))
         return max(0, self._settings.current.invitations_per_day - (0 if record is None else record.value))
 
-    async def take(self, organizer: str, wanted: int) -> int:
-        """Count up to so many mails, and return how many may be sent."""
+    async def take(self, organizer: str, requested: int) -> int:
+        """Reserve up to `requested` mails from today's quota, and return how many were granted."""
         end_ms, per_day = self.next_day_ms(), self._settings.current.invitations_per_day
 
         def granted(used: int | None) -> int:
-            return max(0, min(wanted, per_day - (used or 0)))
+            return max(0, min(requested, per_day - (used or 0)))
 
         def counted(used: int | None) -> int | None:
             return (used or 0) + granted(used) if granted(used) else None

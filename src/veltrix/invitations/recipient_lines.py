@@ -1,4 +1,4 @@
-"""Parses the recipients of a mail header, and lines that people type in its manner.
+"""Parses the recipients of a mail header, and similar lines that people type.
 
 `email.utils.getaddresses` does not fit: Outlook separates with semicolons and leaves `Wolf, Tom` unquoted,
 and that function drops or joins what it does not understand. Here every address comes out as it was typed.
@@ -29,8 +29,10 @@ _BROKEN_ADDRESS: Final = re.compile(r"\w\.[a-z]{2,}>?$")
 
 
 class PastedPerson(NamedTuple):
-    """`address` is as it was typed, and may be anything. `is_doubtful`: the organizer should check the name.
-    `left_out`: why the address must not be invited, even if it is valid."""
+    """A person read from pasted text, with the unvalidated `address` as typed.
+
+    `is_doubtful` asks the organizer to check the name. `left_out` is a reason to skip even a valid address.
+    """
 
     name: str
     address: str
@@ -39,7 +41,7 @@ class PastedPerson(NamedTuple):
 
 
 def read_line(line: str) -> Iterator[PastedPerson]:
-    """A line without an address comes as a whole, so that it can be reported."""
+    """Yield the people in a line. A line without an address is yielded whole, so that it can be reported."""
     line = _PREFIX.sub("", line, count=1).strip()
     if "@" in line:
         yield from _recipients(line, "\t;,|")
@@ -48,7 +50,7 @@ def read_line(line: str) -> Iterator[PastedPerson]:
 
 
 def named(person: PastedPerson, before: Sequence[str], after: Sequence[str] = ()) -> PastedPerson:
-    """With the name that stands beside the address."""
+    """Return the person with the name found in the cells before or after the address."""
     if person.name or person.is_doubtful or not (before or after):
         return person
     name = name_among([*before, *after], person.address, len(before))
@@ -106,7 +108,9 @@ def _continues(previous: str, cell: str) -> bool:
 
 
 def _mailboxes(entry: str) -> Iterator[PastedPerson]:
-    """The words before an address are its name, unless the entry begins with an address."""
+    """Yield each address with its name: the words before it, or after it if the entry starts with an
+    address.
+    """
     tokens, words = _WORD.findall(_LABEL_END.sub(": ", entry)), list[str]()
     is_single = sum("@" in token for token in tokens) == 1
     names_follow = bool(tokens) and "@" in tokens[0] and "@" not in tokens[-1]
@@ -135,7 +139,7 @@ def _mailboxes(entry: str) -> Iterator[PastedPerson]:
 
 
 def _is_cut(before: Sequence[str], address: str, following: str) -> bool:
-    """Whether a space may be within the address. What is left of it could be a stranger's."""
+    """Whether a stray space may have split the address, so that the remainder could be a stranger's."""
     if address.startswith("@") or _DOMAIN_END.fullmatch(following):
         return True
     if address.endswith(".") and following.isalpha() and following.islower():
@@ -153,7 +157,7 @@ def _is_cut(before: Sequence[str], address: str, following: str) -> bool:
 
 
 def _typed(words: Sequence[str], address: str) -> PastedPerson:
-    """Without angle brackets, the words may also be a label or a sentence."""
+    """Build a person from an address without angle brackets, whose adjacent words may not be a name."""
     text = " ".join(word for word in words if not (word.endswith(":") and _CONNECTIVE.fullmatch(word)))
     person = named(PastedPerson("", address), [text] if text else [])
     is_plain = is_name(text) and text.istitle()

@@ -40,7 +40,7 @@ _PASTED_AT_ONCE: Final = 100  # a few milliseconds of work
 
 
 class _Candidate(NamedTuple):
-    """`categories` are those whose suppression keeps the invitation away."""
+    """A possible invitee, who is skipped if they have unsubscribed from any of the mail `categories`."""
 
     name: str
     address: str
@@ -88,12 +88,14 @@ class RecipientSelector:
         self._past_attendees = past_attendees
 
     async def select(self, key: ApiKey, entry: CachedEvent, body: InvitationsIn) -> Recipients:
-        """Raises `Problem` invalid_body."""
+        """Select the people to invite and list the skipped ones. Raises `Problem` invalid_body."""
         event, recipients = entry.event, Recipients()
         registered = (await self._answers.guest_list(event.id)).active
-        taken: dict[str, LeftOutReason] = {}
+        skip_reasons: dict[str, LeftOutReason] = {}
         async for block in self._store.blocks(event.organizer, event.id):
-            taken |= {mailbox_of(invitation.email): LeftOutReason.INVITED for invitation in block.invitations}
+            skip_reasons |= {
+                mailbox_of(invitation.email): LeftOutReason.INVITED for invitation in block.invitations
+            }
         async for candidates in self._candidates(key, entry, body):
             valid = [
                 (candidate, email)
@@ -103,12 +105,12 @@ class RecipientSelector:
             hashes = [self._hashes.of(event.organizer, email) for _, email in valid]
             suppressed = await suppressed_categories(self._notification, event.organizer, hashes)
             for (candidate, email), categories in zip(valid, suppressed, strict=True):
-                person, reason = entry.hashes.person(email), taken.get(mailbox_of(email))
+                person, reason = entry.hashes.person(email), skip_reasons.get(mailbox_of(email))
                 if reason is None and person in registered:
                     reason = LeftOutReason.REGISTERED
                 elif reason is None and not categories.isdisjoint(candidate.categories):
                     reason = LeftOutReason.SUPPRESSED
-                taken.setdefault(mailbox_of(email), LeftOutReason.REPEATED)
+                skip_reasons.setdefault(mailbox_of(email), LeftOutReason.REPEATED)
                 typed = cleaned_email(candidate.address)
                 if reason is None:
                     invitation = Invitation(typed, candidate.name, candidate.locale, person)
@@ -134,7 +136,7 @@ class RecipientSelector:
     async def _candidates(
         self, key: ApiKey, entry: CachedEvent, body: InvitationsIn
     ) -> AsyncIterator[list[_Candidate]]:
-        """In parts, between which other requests are served."""
+        """Yield the candidates in batches, letting other requests run in between."""
         locale = tag_of(body.locale or entry.event.spec.title.default)
         if locale is None:
             raise invalid_body(FieldFault("/locale", "no_locale"))

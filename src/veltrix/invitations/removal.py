@@ -18,7 +18,7 @@ from veltrix.records.invitations import InvitationStore
 
 
 class DeletionParams(msgspec.Struct):
-    """The job's event says it all."""
+    """The deletion job's parameters, which are empty because the job already names its event."""
 
 
 class InvitationRemoval:
@@ -38,7 +38,10 @@ class InvitationRemoval:
         self.job_kind = JobKind("invitation_deletion", DeletionParams, NoProgress, self.step)
 
     async def remove(self, event: Event, number: int) -> bool:
-        """Its link stops working, and mails that are still queued are not sent. False if there is none."""
+        """Remove an invitation and its queued mails, which invalidates its link.
+
+        Return whether it existed.
+        """
         block = await self._store.block_of(event.organizer, event.id, number)
         invitation = None if block is None else block.get(number)
         if invitation is None:
@@ -49,7 +52,10 @@ class InvitationRemoval:
 
     @asynccontextmanager
     async def deleting(self, key: ApiKey, event: Event) -> AsyncIterator[None]:
-        """The job is stored first, so that it also runs if this process dies."""
+        """Wrap an event's deletion to delete its invitations too.
+
+        The job is stored first, to survive a crash.
+        """
         if not await self._store.last_number(event.organizer, event.id):
             yield
             return
@@ -60,7 +66,7 @@ class InvitationRemoval:
             await self._jobs.run_now(job, 0)
 
     async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
-        """Delete the last block, unless the event's deletion was refused."""
+        """Delete the last stored block of invitations, unless the event's deletion was refused."""
         if await self._queries.event(context.event) is not None:
             return None
         deleted = await self.delete_last_block(context)
@@ -70,7 +76,7 @@ class InvitationRemoval:
         return 0
 
     async def delete_last_block(self, context: AnyJobContext) -> int | None:
-        """Of the job's event. Returns the number of its invitations; None if there is no block left."""
+        """Delete the event's last block and return its number of invitations, or None if no block is left."""
         organizer, event = context.organizer, context.event
         last = await self._store.last_number(organizer, event)
         block = await self._store.block_of(organizer, event, last) if last else None

@@ -1,8 +1,8 @@
-"""Follows what becomes of an event's invitations: sends a webhook for each changed answer, and has those
-without an answer notified of a change or cancellation.
+"""Reviews an event's invitations in the background: sends a webhook for each changed answer, and notifies
+invitees who have not answered when the event changes or is cancelled.
 
-Webhooks come from the same function as the counts, so the two agree. An event with invitations has one
-record, which its facts make due. Because facts can be lost, it is also due every hour until the event's end.
+Webhooks and counts derive answers with the same function, so they agree. Each event with invitations has a
+review record, which becomes due after any fact about the event and, because facts can be lost, every hour.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class InvitationReviews:
         self._next_marking_s = 0.0
 
     async def follow(self, event: Event) -> None:
-        """Call it before invitations are stored."""
+        """Start reviewing an event. Must be called before its invitations are stored."""
         now_ms = self._ports.clock.now_ms()
         due_ms = now_ms + limits.INVITATION_REVIEW_MS
         await self._records.add(
@@ -81,11 +81,11 @@ class InvitationReviews:
         self._answers.changed_events[numbered.fact.event] = numbered.fact.organizer
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Run due reviews until cancelled."""
         await self._work.run(self._mark_changed_due, limits.INVITATION_REVIEW_POLL_S)
 
     async def _mark_changed_due(self) -> None:
-        """Once in a poll's time, however busy an event is."""
+        """Mark the reviews of changed events as due, about once per poll interval however busy they are."""
         now_s, changed = self._ports.clock.monotonic_s(), self._answers.changed_events
         if now_s < self._next_marking_s:
             return
@@ -130,7 +130,7 @@ class InvitationReviews:
             )
 
     async def _announce(self, event: Event, block: Block, guests: GuestList) -> None:
-        """The webhooks come first: a review that is repeated after a failure queues none twice."""
+        """Queue webhooks for changed answers, then record them. Queuing is idempotent, so a retry is safe."""
         announced: dict[int, tuple[str, int]] = {}
         batches = defaultdict[tuple[ChangeKind, int], dict[str, ChangeData]](dict)
         for invitation in block.invitations:

@@ -53,7 +53,7 @@ _FINISHED: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.
 
 @dataclass(frozen=True)
 class EventInvitationMail(DirectMail):
-    """`message` has the organizer's lines. Both links only open a page."""
+    """An invitation or reminder, with the organizer's `message` as lines. Its links only open a page."""
 
     kind = NoticeKind.EVENT_INVITATION
     card: EventCard
@@ -182,7 +182,7 @@ class InvitationSender:
         return due
 
     async def _is_notified(self, context: _Context, invitation: Invitation) -> bool:
-        """Whether the invitee gets the same news through a registration."""
+        """Whether the invitee is notified of the change or cancellation through a registration anyway."""
         if context.params.is_change:
             return await self._answers.has_active_registration(context.event, invitation)
         return context.params.is_cancellation and await self._answers.has_ordered(context.event, invitation)
@@ -251,7 +251,7 @@ class InvitationSender:
     async def _mail(
         self, event: Event, invitation: Invitation, message: str | None, change: ChangeText
     ) -> AdminAction:
-        """Without a `message`, the cancellation."""
+        """Prepare an invitation mail, or the cancellation mail if `message` is None."""
         spec, links = event.spec, self._links
         fmt = await self._formatter(event, invitation)
         url = f"{links.invitation_page(event.id, invitation.number, invitation.person)}?lang={fmt.language}"
@@ -287,7 +287,7 @@ class InvitationSender:
 
 
 def _prices(spec: EventSpec, now_ms: int) -> list[int]:
-    """Of the tickets that need no code and whose sale is not over, the lowest first."""
+    """Return the sorted prices of the ticket types that need no code and whose sale is not over."""
     locked = locked_categories(spec)
     return sorted(
         {
@@ -305,7 +305,9 @@ def _is_over(window: Window | None, now_ms: int) -> bool:
 
 
 def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
-    """The organizer's day while it is ahead and before registration closes; otherwise that time."""
+    """Format the answer deadline: the organizer's date if it is still ahead and before registration
+    closes, otherwise the closing time.
+    """
     ends = [window.closes_ms or 0 for window in spec.windows]
     closes_ms = max(ends) if ends and all(ends) else None
     today, last = (

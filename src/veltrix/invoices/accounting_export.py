@@ -48,7 +48,7 @@ _Context = JobContext[BooksBody, AccountingProgress]
 
 
 class AccountingExport:
-    """Starts and runs the jobs that write the books."""
+    """Starts and runs the monthly export jobs."""
 
     def __init__(
         self,
@@ -143,7 +143,7 @@ class AccountingExport:
 
 
 async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
-    """Yields to other tasks after each document."""
+    """Build the render input of each retained document, yielding to other tasks in between."""
     sheets = []
     for document in documents:
         if document.texts is not None:

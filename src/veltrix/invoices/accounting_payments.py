@@ -1,5 +1,7 @@
-"""Puts a month's entries together to payments and refunds, as they are on a statement of the bank or the
-provider. The journal has an entry for each seat and registration that one of them concerns."""
+"""Combines a month's journal entries into payments and refunds as a bank or provider statement shows them.
+
+The journal has a separate entry (a share) for each ticket and registration that a payment concerns.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +31,12 @@ class CashEntry(NamedTuple):
 
 
 class CashDetails(NamedTuple):
-    """`reference` is the bank's or the provider's, if any, and `own_reference` the registration's. `payer` is
-    the name on the bank statement, else the buyer's; empty if the person was erased. `is_converted`: rules 10
-    or earlier recorded it."""
+    """The references and payer of a payment or refund.
+
+    `reference` is the bank's or provider's, and `own_reference` the registration's. `payer` is the name on
+    the bank statement, else the buyer's, and is empty after an erasure. `is_converted` marks rules 10 or
+    earlier.
+    """
 
     reference: str
     own_reference: str
@@ -58,7 +63,7 @@ class CashLine:
 
 
 def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLine]:
-    """The lines by day. A payment that was reversed within the month has none."""
+    """Merge entries into lines, sorted by day. A payment that was reversed within the month is omitted."""
     by_id: dict[tuple[EntryKind, str, str], CashLine] = {}
     payments: dict[str, CashLine] = {}
     for (row, entry, _), details in sorted(entries, key=lambda pair: _sort_key(pair[0].row)):

@@ -44,7 +44,7 @@ class UnaccountedLine(NamedTuple):
 
 
 class Buyer(NamedTuple):
-    """`name` is empty if the person was erased."""
+    """The buyer of an order with its payment reference. `name` is empty if the person was erased."""
 
     name: str
     reference: str
@@ -56,7 +56,7 @@ class Books(NamedTuple):
     unaccounted: list[UnaccountedLine]
     provider: ProviderBalance
     buyers: dict[str, Buyer]
-    """By order, for the listed sales and open amounts."""
+    """The buyers of the listed sales and open amounts, by order id."""
 
 
 class BooksReader:
@@ -77,7 +77,7 @@ class BooksReader:
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
 
     async def read(self, organizer: str, month: str, give_way: Throttle) -> Books | None:
-        """None if another month was closed meanwhile, so that this one must be read again."""
+        """Read a month's books. Return None if another month was closed meanwhile, which requires a retry."""
         now_ms = self._ports.clock.now_ms()
         closed = await self._closings.load(organizer)
         closing = closed.closings.get(month)
@@ -234,7 +234,7 @@ class BooksReader:
 
 
 def _references(event: Event, registration: Registration) -> dict[str, str]:
-    """Of payments and refunds, by their ids."""
+    """Return the references of a registration's payments and refunds, by id."""
     account = account_of(event.spec, registration)
     references = {payment.id: payment.reference for payment in account.payments}
     return references | {refund.id: refund.reference for refund in account.refunds}

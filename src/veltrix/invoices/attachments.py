@@ -42,7 +42,10 @@ from veltrix.texts import texts
 _log = get_logger("notification")
 _FIRST_S: Final = 1.0
 _EACH_S: Final = 0.06
-"""At first. Then it is the median of the last batches, which a pause of this process does not change."""
+"""The initial estimate of the render time per mail.
+
+Later estimates use the median of recent batches, which a pause of this process does not distort.
+"""
 _BATCHES: Final = 3
 
 
@@ -58,7 +61,7 @@ class _Wanted:
 
 
 class InvoiceAttachments:
-    """Draws the invoices of mails, some at a time. What no mail fetches is forgotten."""
+    """Renders the invoices of mails in batches. Results that no mail fetches are eventually evicted."""
 
     def __init__(
         self,
@@ -86,11 +89,15 @@ class InvoiceAttachments:
         invoices: Sequence[Invoice],
         language: str,
     ) -> Sequence[Attachment] | float:
-        """The files of a notice. If that takes too long, there are only links, because tickets are urgent."""
+        """Return a notice's attachments, or the seconds to wait for them.
+
+        If the wait would be too long, return attachments with only links, because the mail's tickets are
+        urgent.
+        """
         if notice in self._drawn:
             return self._drawn.pop(notice)
-        places = {each: place for place, each in enumerate(self._waiting)}
-        wait_s = _FIRST_S + places.get(notice, len(places)) * median(self._each_s)
+        positions = {key: index for index, key in enumerate(self._waiting)}
+        wait_s = _FIRST_S + positions.get(notice, len(positions)) * median(self._each_s)
         if wait_s > limits.INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
             return _undrawn(_Wanted(notice, event, registration, invoices, language))
@@ -101,7 +108,7 @@ class InvoiceAttachments:
         return wait_s
 
     async def close(self) -> None:
-        """Stop drawing."""
+        """Stop rendering."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
@@ -111,47 +118,47 @@ class InvoiceAttachments:
         while self._waiting:
             began_s = clock()
             first = next(iter(self._waiting.values()))
-            alike = [each for each in self._waiting.values() if each.event.id == first.event.id]
-            some = alike[: limits.INVOICES_TOGETHER]
+            same_event = [queued for queued in self._waiting.values() if queued.event.id == first.event.id]
+            batch = same_event[: limits.INVOICES_TOGETHER]
             try:
-                files = await self._files(some)
+                files = await self._files(batch)
             except PortError as error:  # the mails ask again
                 _log.warning("invoices_postponed", event=first.event.id, error=str(error))
                 self._waiting.clear()
                 return
-            except Exception as error:  # mails must not wait for what cannot be drawn
+            except Exception as error:  # mails must not wait for a failed rendering
                 _log.exception("invoices_not_drawn", event=first.event.id, error=type(error).__name__)
-                files = [_undrawn(each) for each in some]
-            for wanted, theirs in zip(some, files, strict=True):
-                if self._waiting.pop(wanted.notice, None) is not None:
-                    self._drawn[wanted.notice] = theirs
-            self._each_s.append(max(_EACH_S, (clock() - began_s - _FIRST_S) / len(some)))
+                files = [_undrawn(queued) for queued in batch]
+            for request, attachments in zip(batch, files, strict=True):
+                if self._waiting.pop(request.notice, None) is not None:
+                    self._drawn[request.notice] = attachments
+            self._each_s.append(max(_EACH_S, (clock() - began_s - _FIRST_S) / len(batch)))
             while len(self._drawn) > limits.INVOICES_MAILED_KEPT:
                 self._drawn.popitem(last=False)
 
-    async def _files(self, some: Sequence[_Wanted]) -> list[list[Attachment]]:
-        """The files of each mail. If they cannot be drawn together, each is tried alone."""
-        said = await read_texts(self._vault, [each.registration for each in some])
-        sheets, said_of = list[tuple[_Wanted, Invoice, InvoiceRenderInput]](), dict[str, InvoiceTexts]()
-        for wanted, theirs in zip(some, said, strict=True):
-            for invoice, says in zip(wanted.registration.invoices or (), theirs, strict=True):
-                if says is not None and invoice in wanted.invoices:
-                    sheets.append((wanted, invoice, sheet_of(invoice, says)))
-                    said_of[invoice.name] = says
-        drawings = [each for _, _, each in sheets]
-        looks = await looks_of(self._brandings, self._read_image, some[0].event, drawings)
-        drawn = await self._drawings(looks, drawings)
-        files: dict[str, list[Attachment]] = {each.notice: [] for each in some}
-        for (wanted, invoice, _), pdf in zip(sheets, drawn, strict=True):
-            name, notes = f"{invoice.name}.pdf", _notes(wanted, invoice, said_of[invoice.name])
-            title = f"{kind_of(invoice, said_of[invoice.name], wanted.language)} {invoice.name}"
-            files[wanted.notice].append(
+    async def _files(self, batch: Sequence[_Wanted]) -> list[list[Attachment]]:
+        """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""
+        all_texts = await read_texts(self._vault, [queued.registration for queued in batch])
+        sheets, texts_by_name = list[tuple[_Wanted, Invoice, InvoiceRenderInput]](), dict[str, InvoiceTexts]()
+        for request, contents in zip(batch, all_texts, strict=True):
+            for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
+                if content is not None and invoice in request.invoices:
+                    sheets.append((request, invoice, sheet_of(invoice, content)))
+                    texts_by_name[invoice.name] = content
+        inputs = [sheet for _, _, sheet in sheets]
+        looks = await looks_of(self._brandings, self._read_image, batch[0].event, inputs)
+        pdfs = await self._drawings(looks, inputs)
+        files: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
+        for (request, invoice, _), pdf in zip(sheets, pdfs, strict=True):
+            name, notes = f"{invoice.name}.pdf", _notes(request, invoice, texts_by_name[invoice.name])
+            title = f"{kind_of(invoice, texts_by_name[invoice.name], request.language)} {invoice.name}"
+            files[request.notice].append(
                 Attachment(title, name, invoice.number, pdf, invoice.cancels is True, notes)
             )
         return list(files.values())
 
     async def _drawings(self, looks: Looks, sheets: Sequence[InvoiceRenderInput]) -> list[bytes]:
-        with suppress(Exception):  # also for a single one: its time may have run out while we were paused
+        with suppress(Exception):  # retry even a single invoice, because a pause can cause a timeout
             return await draw(self._isolation, looks, sheets)
         return [await self._draw_alone(looks, sheet) for sheet in sheets]
 
@@ -163,31 +170,32 @@ class InvoiceAttachments:
             return b""
 
 
-def _notes(wanted: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
-    """What the mail says about an invoice: its days if it is for several dates, that it is paid, because the
-    document still asks for money, and that the buyer's address is missing."""
-    order = order_of_invoice(wanted.registration, invoice)
-    if invoice != open_invoice(wanted.registration, order):
+def _notes(request: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
+    """Return the mail's notes on an open invoice: its dates if there are several, that it has been paid
+    since it was issued, and that the buyer's address is missing.
+    """
+    order = order_of_invoice(request.registration, invoice)
+    if invoice != open_invoice(request.registration, order):
         return []
-    words, values = texts(wanted.language, "invoices")["mail"], {"name": invoice.name}
-    values["amount"] = amount(invoice.total_minor(), invoice.currency, wanted.language)
+    words, values = texts(request.language, "invoices")["mail"], {"name": invoice.name}
+    values["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
-    values["days"] = " · ".join(format_day(each, wanted.language) for each in days)
+    values["days"] = " · ".join(format_day(day, request.language) for day in days)
     keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
-    own = charged_to(order, wanted.event, wanted.registration, invoice.language)
-    keys += ["settled"] if is_settled(invoice, own.paid_minor) else []
+    charged = charged_to(order, request.event, request.registration, invoice.language)
+    keys += ["settled"] if is_settled(invoice, charged.paid_minor) else []
     keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
     return [words[key].format(**values) for key in keys]
 
 
-def _undrawn(wanted: _Wanted) -> list[Attachment]:
+def _undrawn(request: _Wanted) -> list[Attachment]:
     return [
         Attachment(
-            each.name,
-            f"{each.name}.pdf",
-            each.number,
-            cancels=each.cancels is True,
-            notes=_notes(wanted, each),
+            invoice.name,
+            f"{invoice.name}.pdf",
+            invoice.number,
+            cancels=invoice.cancels is True,
+            notes=_notes(request, invoice),
         )
-        for each in wanted.invoices
+        for invoice in request.invoices
     ]

@@ -1,4 +1,7 @@
-"""The bill of an order: its charges in all its registrations, compared with its open invoice."""
+"""The bill of an order: its charges in all its registrations (parts), compared with its open invoice.
+
+One part, the billing registration, stores all invoices of the order.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +51,11 @@ _DAY: Final = len("2031-03-18")
 
 
 class Bill:
-    """`registration` is the billing registration, and `entry` its event. `documents` are the order's invoices
-    and credit notes, and `invoice` is the open one. `lines` and `paid_minor` are for all parts."""
+    """The current charges and the documents of one order.
+
+    `registration` is the billing registration, and `entry` its event. `documents` are the invoices and credit
+    notes, and `invoice` is the open one. `lines` and `paid_minor` cover all parts.
+    """
 
     def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
         self.order = order
@@ -69,13 +75,13 @@ class Bill:
 
     @property
     def is_unpaid(self) -> bool:
-        """Without payment terms, Veltrix does not know."""
+        """Whether money is due. Always false without payment terms, because payments are then not tracked."""
         has_terms = any(part.registration.payment is not UNSET for part in self.all_parts)
         return has_terms and self.paid_minor < total_of(self.lines)
 
     @property
     def takes_practice_invoice(self) -> bool:
-        """Whether the recipient of a practice invoice can be stored."""
+        """Whether the recipient of a test-mode sample invoice can be stored."""
         registration = self.registration
         return (
             self.has_journal
@@ -125,7 +131,7 @@ class Bill:
         return not held or (is_ordered and all(map(is_billable, held)))
 
     def practice_invoice(self) -> Invoice | None:
-        """What is shown instead of the invoice that was asked for, once the order is paid in practice."""
+        """Return the sample that replaces the requested invoice once the order is paid in test mode."""
         registration, wish, spec = self.registration, self.registration.invoice_wish, self.entry.event.spec
         if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
             return None
@@ -147,9 +153,11 @@ class Bill:
         )
 
     def has_present_days(self) -> bool:
-        """Whether the open invoice says when its seats take place now. An event may have been moved."""
+        """Whether the open invoice still has the right service dates. The event may have been moved."""
         starts, ends = service_time(self.entry.event.spec, self.registration)
-        days = {seat: line.day for line in self.lines for seat in line.seats if line.day and not line.kept}
+        days = {
+            number: line.day for line in self.lines for number in line.seats if line.day and not line.kept
+        }
         return self.invoice is not None and all(
             line.day == days.get(line.seats[0], starts[:_DAY])
             if line.day
@@ -179,8 +187,11 @@ class Bill:
         )
 
     def requested_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
-        """The same for a new recipient or address, which also applies to lines that old rules split off.
-        Those rules add the lines themselves."""
+        """Like `command`, for a new recipient or address.
+
+        It includes the lines that old rules split off, unless those rules still apply and add them
+        themselves.
+        """
         command = self.command(prefix, language, box)
         repeated = self._repeated.lines if self.has_journal else ()
         return replace(
@@ -226,7 +237,7 @@ class Bill:
         event = part.entry.event
         return replace(
             line,
-            seats=tuple(part.numbers[seat] for seat in line.seats),
+            seats=tuple(part.numbers[number] for number in line.seats),
             day=UNSET if event.id == self.entry.event.id else event.spec.starts_local[:_DAY],
             event=event.id if self.has_journal else UNSET,
         )

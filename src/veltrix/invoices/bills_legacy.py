@@ -1,6 +1,6 @@
 """Invoices of rules 10 and earlier: for old data, and for partitions that are pinned.
 
-Those rules derived lines from seats and money. A transferred ticket took a copy of its lines along
+Those rules derived lines from tickets and payments. A transferred ticket took a copy of its lines along
 (`Invoice.received`), which its new registration corrects in the buyer's name, as an order of its own.
 """
 
@@ -49,17 +49,17 @@ def _with_its_lines(part: Part, invoice: Invoice | None) -> Registration:
     """The registration with its lines of the booking's invoice, as if they were an invoice of its own."""
     if invoice is None:
         return part.registration
-    own = {number: seat for seat, number in part.numbers.items()}
+    local_numbers = {number: local for local, number in part.numbers.items()}
     lines = tuple(
-        replace(line, seats=seats, day=UNSET)
+        replace(line, seats=numbers, day=UNSET)
         for line in invoice.lines
-        if (seats := tuple(own[number] for number in line.seats if number in own))
+        if (numbers := tuple(local_numbers[number] for number in line.seats if number in local_numbers))
     )
     return replace(part.registration, invoices=(replace(invoice, lines=lines),))
 
 
 def _receivers(parts: OrderParts) -> Iterator[tuple[Part, set[int]]]:
-    """The registrations that took lines along, each with the billing registration's seats that it got."""
+    """Yield each registration that received invoice lines, with the original numbers of its tickets."""
     transferred = set(passed_seats(parts.billing.registration))
     for part in parts.others if transferred else ():
         if (invoices := part.registration.invoices) and invoices[0].received:
@@ -67,12 +67,12 @@ def _receivers(parts: OrderParts) -> Iterator[tuple[Part, set[int]]]:
 
 
 def split_off_seats(parts: OrderParts) -> tuple[int, ...]:
-    """The billing registration's seats whose lines other registrations correct."""
-    return tuple(sorted({seat for _, seats in _receivers(parts) for seat in seats}))
+    """Return the billing registration's ticket numbers whose lines other registrations correct."""
+    return tuple(sorted({number for _, numbers in _receivers(parts) for number in numbers}))
 
 
 def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part, Invoice]]:
-    """The documents that those registrations issued to the buyer of this order."""
+    """Yield the documents that the registrations of transferred tickets issued to this order's buyer."""
     billing = parts.billing.registration
     keys = {box_of(billing, invoice).key_id for invoice in invoices_of(billing, order)}
     for part, _ in _receivers(parts):
@@ -82,16 +82,18 @@ def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part,
 
 
 def corrected_seats(parts: OrderParts) -> set[int]:
-    """The split-off seats whose lines have been credited in their new registrations."""
-    corrected = (seats for part, seats in _receivers(parts) if len(part.registration.invoices or ()) > 1)
+    """The split-off tickets whose lines have been credited in their new registrations."""
+    corrected = (numbers for part, numbers in _receivers(parts) if len(part.registration.invoices or ()) > 1)
     return set[int]().union(*corrected)
 
 
 def repeated(invoice: Invoice | None, parts: OrderParts) -> Charged:
-    """A requested invoice repeats the open one's lines of transferred tickets that are uncorrected."""
+    """Return the open invoice's uncorrected lines of transferred tickets, which a reissued invoice
+    repeats.
+    """
     lines = () if invoice is None else invoice.lines
-    invoiced = {seat for line in lines for seat in line.seats}
+    invoiced = {number for line in lines for number in line.seats}
     uncorrected = invoiced.intersection(split_off_seats(parts)) - corrected_seats(parts)
-    receivers = [part.registration for part, seats in _receivers(parts) if seats & uncorrected]
+    receivers = [part.registration for part, numbers in _receivers(parts) if numbers & uncorrected]
     paid_minor = sum(payment_of(registration).paid_minor for registration in receivers)
     return Charged(without_seats(lines, invoiced - uncorrected), paid_minor)

@@ -14,7 +14,7 @@ _COLOUR: Final = "#3b3fb6"
 
 
 async def present_look(brandings: Brandings, event: Event) -> InvoiceBranding:
-    """How a document of this event looks that is written now."""
+    """Return the colour and logo for an invoice of this event that is issued now."""
     branding = await brandings.find(event.organizer, event.id)
     return InvoiceBranding(branding.colour or _COLOUR, branding.logo)
 
@@ -23,16 +23,21 @@ async def looks_of(
     brandings: Brandings,
     read_image: Callable[[str], Awaitable[bytes | None]],
     event: Event,
-    drawings: Iterable[InvoiceRenderInput],
+    documents: Iterable[InvoiceRenderInput],
 ) -> Looks:
-    """The looks of these documents of an event. One that was written without a look has the present one."""
-    found = {}
-    for sealed in {each.look for each in drawings}:
-        look = sealed or await present_look(brandings, event)
-        found[sealed] = shown_of(look.colour, await read_image(look.logo) if look.logo else None)
-    return found
+    """Load the template data for each branding of these documents.
+
+    Those without one get the current branding.
+    """
+    template_data = {}
+    for stored in {document.look for document in documents}:
+        branding = stored or await present_look(brandings, event)
+        template_data[stored] = shown_of(
+            branding.colour, await read_image(branding.logo) if branding.logo else None
+        )
+    return template_data
 
 
 def shown_of(colour: str = _COLOUR, logo: bytes | None = None) -> dict[str, Any]:
-    """A look as the template takes it."""
+    """Return a colour and a logo in the form that the PDF template expects."""
     return {"logo": None if logo is None else list(logo), "colour": colour}

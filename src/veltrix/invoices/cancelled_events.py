@@ -33,7 +33,7 @@ _NEVER: Final = 0
 
 
 class Settlement(msgspec.Struct):
-    """The arrival number up to which registrations are done, and whether the rules had accounts by then."""
+    """The progress of a settlement: the last arrival number processed, and whether the rules had accounts."""
 
     arrival: int = -1
     has_journal: bool = False
@@ -70,7 +70,7 @@ class CancelledEvents:
         await self._work.run(poll_s=_POLL_S)
 
     async def _settle_page(self, record: Record[Settlement]) -> None:
-        """Old rules have no accounts. Under them only invoices are corrected, and the rest waits."""
+        """Settle the next page of registrations. Under old rules without accounts, only correct invoices."""
         queries = self._ports.queries
         await queries.barrier()  # a former primary may lack the event or its newest orders
         if await queries.event(record.id) is None:

@@ -36,7 +36,9 @@ from veltrix.texts import texts as texts_in
 _log = get_logger("registration")
 ADDRESS_FIELDS: Final = ("street", "postal_code", "city")
 WITH_IT: Final = "with it"
-"""A receipt that somebody asked for with their order is written when everything is paid."""
+"""The `paid_on` placeholder of a receipt requested with the order, which is issued once everything is
+paid.
+"""
 
 
 class Profile(StrEnum):
@@ -70,9 +72,9 @@ class InvoiceParty(msgspec.Struct, omit_defaults=True):
         return PostalAddress(self.street, self.postal_code, self.city, self.region, self.country)
 
     def missing(self) -> list[str]:
-        """The fields that its address lacks."""
-        wanted = ADDRESS_FIELDS if needs_postcode(self.country) else ("street", "city")
-        return [name for name in wanted if not getattr(self, name).strip()]
+        """Return the names of the required address fields that are empty."""
+        required = ADDRESS_FIELDS if needs_postcode(self.country) else ("street", "city")
+        return [name for name in required if not getattr(self, name).strip()]
 
 
 class InvoiceBankAccount(msgspec.Struct, omit_defaults=True):
@@ -112,17 +114,17 @@ class InvoiceConventions(msgspec.Struct, omit_defaults=True):
 
 
 class InvoiceTexts(msgspec.Struct, omit_defaults=True):
-    """What is sealed with an invoice.
+    """The content that is stored encrypted with an invoice.
 
-    `exempt` is why no tax is due where the rate is zero. `names` has the attendee of a seat by its number.
-    For an invoice that came with the order, `places` has them in the order of the tickets instead.
-    `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there,
-    with `any_day` on no certain day, as a card with several visits is.
-    `paid_on` is the day of the last payment for a receipt; with `WITH_IT`, that of the first document.
-    Documents of version 0.5 and before have no `look`, and keep the words of their time. Those up
-    to 0.7.0 have no `conventions`, and keep the German ones.
-    `buyer_email` is stored only if the `profile` needs it. `about_date` is never stored: it is the date of
-    the document that this one cancels or replaces.
+    - `exempt` is the reason why no tax is due where the rate is zero.
+    - `names` has the attendees by ticket number. An invoice requested with the order lists them in `places`.
+    - `deductible` makes a receipt show which part of the price is a donation.
+    - `at_door` means payment at the door, and `any_day` that there is no fixed day, as for a pass.
+    - `paid_on` is the day of a receipt's last payment, or `PAID_ON_ISSUE` for the first document's date.
+    - `look` is missing up to release 0.5, whose documents keep their original wording.
+    - `conventions` is missing up to release 0.7.0, whose documents keep the German ones.
+    - `buyer_email` is stored only if the `profile` needs it.
+    - `about_date`, the date of the document that this one cancels or replaces, is never stored.
     """
 
     seller: InvoiceParty
@@ -156,21 +158,21 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
     """The texts of all invoices of these registrations, with one read of the key store. None where the legal
     period is over, or the key is lost."""
     boxes = [_boxes_of(registration) for registration in registrations]
-    wanted = {box.key_id for some in boxes for box in some if box is not None}
-    keys = await vault.keys(sorted(wanted)) if wanted else {}
-    opened: dict[str, InvoiceTexts | None] = {}
-    for registration, some in zip(registrations, boxes, strict=True):
-        for box in some:
-            if box is not None and box.key_id not in opened:
-                opened[box.key_id] = _open(box, registration.event, keys.get(box.key_id))
+    key_ids = {box.key_id for payloads in boxes for box in payloads if box is not None}
+    keys = await vault.keys(sorted(key_ids)) if key_ids else {}
+    decrypted: dict[str, InvoiceTexts | None] = {}
+    for registration, payloads in zip(registrations, boxes, strict=True):
+        for box in payloads:
+            if box is not None and box.key_id not in decrypted:
+                decrypted[box.key_id] = _open(box, registration.event, keys.get(box.key_id))
     return [
         [
             None
             if box is None
-            else _dated(_completed(opened[box.key_id], registration), invoice, registration)
-            for invoice, box in zip(registration.invoices or (), some, strict=True)
+            else _dated(_completed(decrypted[box.key_id], registration), invoice, registration)
+            for invoice, box in zip(registration.invoices or (), payloads, strict=True)
         ]
-        for registration, some in zip(registrations, boxes, strict=True)
+        for registration, payloads in zip(registrations, boxes, strict=True)
     ]
 
 
@@ -199,7 +201,7 @@ def _completed(texts: InvoiceTexts | None, registration: Registration) -> Invoic
 
 
 async def read_wish(vault: Vault, registration: Registration) -> InvoiceTexts | None:
-    """The texts of an invoice that somebody asked for and that is not written yet."""
+    """Return the texts of an invoice that was requested but not issued yet."""
     wish = registration.invoice_wish
     if wish is UNSET:
         return None
@@ -208,7 +210,7 @@ async def read_wish(vault: Vault, registration: Registration) -> InvoiceTexts | 
 
 
 def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
-    """The box that holds for each invoice: its own, or that of the one before."""
+    """Return the encrypted payload of each invoice: its own, or else that of the previous invoice."""
     boxes: list[EncryptedPayload | None] = []
     for invoice in registration.invoices or ():
         boxes.append(invoice.box if invoice.box is not UNSET else boxes[-1] if boxes else None)
@@ -225,7 +227,9 @@ def _open(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts 
 
 
 def asking_ends_ms(spec: EventSpec) -> int:
-    """Until when people get an invoice themselves: the end of the same day, some months after the event."""
+    """Return until when buyers can request an invoice: the end of the day `INVOICE_MONTHS` after the
+    event.
+    """
     if spec.ends_ms() > limits.CLOCK_MAX_MS:  # there may be no such day
         return spec.ends_ms()
     last = date.fromisoformat(spec.ends_local.partition("T")[0])
@@ -235,7 +239,7 @@ def asking_ends_ms(spec: EventSpec) -> int:
 
 
 def owed_minor(invoice: Invoice) -> int:
-    """What was still to be paid when it was written."""
+    """Return the amount that was due when the invoice was issued."""
     return 0 if invoice.cancels else max(0, invoice.total_minor() - invoice.paid_minor)
 
 
@@ -251,14 +255,16 @@ def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
 
 
 def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
-    """Whether it needs the buyer's address and has none: it may have grown since somebody asked for it."""
+    """Whether the invoice needs the buyer's address but has none, as when its total grew after the
+    request.
+    """
     needed = needs_address(invoice.currency, invoice.total_minor())
     return needed and bool(texts.buyer.missing()) and not texts.receipt and not invoice.cancels
 
 
-def kind_of(invoice: Invoice, said: InvoiceTexts, language: str) -> str:
+def kind_of(invoice: Invoice, content: InvoiceTexts, language: str) -> str:
     """What the document is called: an invoice, a receipt, or the credit note for one."""
-    name = "receipt" if said.receipt else "invoice"
+    name = "receipt" if content.receipt else "invoice"
     return str(texts_in(language, "invoices")[f"{name}_cancelled" if invoice.cancels else name])
 
 
@@ -271,8 +277,7 @@ def day_of(day: str, texts: InvoiceTexts, language: str) -> str:
 
 
 def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
-    """What a line is about, and whether it is only what is left of a cancelled ticket. On an invoice for
-    several dates, it has its own."""
+    """Return a line's title, with its date if it has one, and marked as a fee if the money was retained."""
     title = line.title
     if line.day is not UNSET:
         title = f"{title}, {day_of(line.day, texts, language)}"

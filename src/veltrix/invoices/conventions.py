@@ -15,7 +15,7 @@ from veltrix.invoices.content import InvoiceConventions, InvoiceParty, NumberSty
 from veltrix.texts import texts
 
 _LETTER_PAPER: Final = frozenset("BZ CA CL CO CR GT MX NI PA PH PR SV US VE".split())  # noqa: SIM905 - shorter
-"""As CLDR has it; Babel leaves that out."""
+"""The countries that use Letter paper, from CLDR data that Babel does not include."""
 
 
 def choose_conventions(seller: InvoiceParty, buyer: InvoiceParty, language: str) -> InvoiceConventions:
@@ -31,18 +31,18 @@ def choose_conventions(seller: InvoiceParty, buyer: InvoiceParty, language: str)
 
 
 def _tax_words(seller: str, buyer: str, language: str) -> dict[str, str]:
-    """The texts that replace those of the language."""
+    """Return the country-specific tax terms that override the language's default texts."""
     local, words = texts(language, "invoices")["local"], dict[str, str]()
-    of_seller, of_buyer = (
+    seller_names, buyer_names = (
         _tax_names().get(country, {}).get(language) or _tax_names().get(country, {}).get("any", {})
         for country in (seller, buyer)
     )
-    if tax := of_seller.get("tax"):
+    if tax := seller_names.get("tax"):
         words = {key: local[key].replace("{tax}", tax) for key in ("price_taxed", "tax_on", "exempt")}
         words["tax"] = tax
-    if name := of_seller.get("number"):
+    if name := seller_names.get("number"):
         words["vat_id"] = f"{name} {{number}}"
-    if name := of_buyer.get("number"):
+    if name := buyer_names.get("number"):
         words["buyer_vat_id"] = local["buyer_vat_id"].format(name=name)
     return words
 
@@ -54,8 +54,10 @@ def _tax_names() -> dict[str, dict[str, dict[str, str]]]:
 
 @cache
 def _formats(language: str, country: str) -> tuple[NumberStyle | None, bool]:
-    """How a country writes amounts if that is special, and whether the month comes before the day. Only in
-    its own languages: an English invoice from Germany is for foreigners."""
+    """Return a country's number style, if unusual, and whether its dates start with the month.
+
+    Both apply only in the country's own languages, because an English invoice from Germany is for foreigners.
+    """
     from babel import Locale, localedata  # loading it would delay every start
     from babel.languages import get_official_languages
 

@@ -49,10 +49,13 @@ _NOT_IN_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U
 
 
 def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
-    """Whether there is an electronic form: not of a receipt, nor in practice. In a currency with three
-    decimals, such as the Kuwaiti dinar, no amount may need the third."""
+    """Whether the invoice has an electronic form.
+
+    Receipts and test-mode samples have none, and neither do invoices with an amount that needs a third
+    decimal, as in Kuwaiti dinars.
+    """
     unit = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
-    sums = [amount for each in rate_sums(invoice.lines) for amount in (each.net_minor, each.tax_minor)]
+    sums = [amount for rate in rate_sums(invoice.lines) for amount in (rate.net_minor, rate.tax_minor)]
     amounts = [*sums, *line_nets(invoice.lines), owed_minor(invoice)]
     return not (texts.receipt or invoice.is_practice) and not any(amount % unit for amount in amounts)
 
@@ -103,14 +106,14 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
 
 
 def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
-    made = []
+    items = []
     for number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
     ):
         net, count = _amount(net_minor, invoice.currency), str(len(line.seats))
         title = title_of(line, texts, invoice.language)
-        names = ", ".join(texts.names[seat] for seat in line.seats if seat in texts.names)
-        made.append(
+        names = ", ".join(texts.names[ticket] for ticket in line.seats if ticket in texts.names)
+        items.append(
             _in(
                 "ram:IncludedSupplyChainTradeLineItem",
                 _in("ram:AssociatedDocumentLineDocument", _is("ram:LineID", str(number))),
@@ -131,7 +134,7 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
                 ),
             )
         )
-    return made
+    return items
 
 
 def _agreement(texts: InvoiceTexts) -> str:
@@ -212,18 +215,18 @@ def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
 def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
     currency, account = invoice.currency, texts.account
     sums, total_minor = rate_sums(invoice.lines), invoice.total_minor()
-    tax_minor = sum(each.tax_minor for each in sums)
+    tax_minor = sum(rate.tax_minor for rate in sums)
     owes_minor = total_minor if invoice.cancels else owed_minor(invoice)
     taxes = [
         _in(
             "ram:ApplicableTradeTax",
-            _is("ram:CalculatedAmount", _amount(each.tax_minor, currency)),
+            _is("ram:CalculatedAmount", _amount(rate.tax_minor, currency)),
             _is("ram:TypeCode", "VAT"),
-            _is("ram:ExemptionReason", "" if each.tax_bp else texts.exempt),
-            _is("ram:BasisAmount", _amount(each.net_minor, currency)),
-            *_rate(each.tax_bp),
+            _is("ram:ExemptionReason", "" if rate.tax_bp else texts.exempt),
+            _is("ram:BasisAmount", _amount(rate.net_minor, currency)),
+            *_rate(rate.tax_bp),
         )
-        for each in sums
+        for rate in sums
     ]
     due = "" if invoice.due is UNSET else _in("ram:DueDateDateTime", _date(invoice.due))
     net = _amount(total_minor - tax_minor, currency)
@@ -274,12 +277,12 @@ def _date(day: str, namespace: str = "udt") -> str:
 
 
 def _is(name: str, text: str, attribute: str = "") -> str:
-    """An element with a text; nothing if that is empty."""
-    written = escape(_NOT_IN_XML.sub("", text), quote=False).strip()
-    return f"<{name}{' ' if attribute else ''}{attribute}>{written}</{name}>" if written else ""
+    """Return an XML element with this text, or "" if the text is empty."""
+    escaped = escape(_NOT_IN_XML.sub("", text), quote=False).strip()
+    return f"<{name}{' ' if attribute else ''}{attribute}>{escaped}</{name}>" if escaped else ""
 
 
 def _in(name: str, *parts: str) -> str:
-    """An element with others inside; nothing if there are none."""
+    """Return an XML element with these children, or "" if they are all empty."""
     inner = "".join(parts)
     return f"<{name}>{inner}</{name}>" if inner else ""

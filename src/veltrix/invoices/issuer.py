@@ -33,7 +33,7 @@ _PROFILE_ID: Final = "profiles"
 
 
 class BuyerForm(NamedTuple):
-    """What decides the fields in which a buyer enters the recipient. `country` is the seller's."""
+    """The settings that determine the fields of the invoice recipient's form. `country` is the seller's."""
 
     country: str
     receipts: bool
@@ -41,7 +41,7 @@ class BuyerForm(NamedTuple):
 
 
 class _ProfileDetails(msgspec.Struct):
-    """A record of its own, because release 0.7.0 cannot read `_BasicDetails` with more fields."""
+    """Newer seller fields, stored separately because release 0.7.0 rejects unknown `_BasicDetails` fields."""
 
     contact: str = ""
     phone: str = ""
@@ -118,7 +118,7 @@ _EXAMPLE: Final = {
 
 
 class InvoiceDetailsOperations:
-    """Handlers of the details, and the details for those who write invoices."""
+    """Stores the seller's details, and provides them to the API and to the code that issues invoices."""
 
     def __init__(
         self,
@@ -136,7 +136,7 @@ class InvoiceDetailsOperations:
         self._recent_profiles = RecordCache(self._profile_records, clock, _ProfileDetails())
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
-        """The details, at most some seconds old; None if people can get no invoices."""
+        """Return the details from a cache of a few seconds, or None if the organizer offers no invoices."""
         basic = await self._recent.get(organizer, INVOICE_DETAILS_ID)
         if not basic.name:
             return None
@@ -148,7 +148,7 @@ class InvoiceDetailsOperations:
         return await self._records.get(organizer, INVOICE_DETAILS_ID) is not None
 
     async def postal_address(self, organizer: str) -> PostalAddress | None:
-        """None unless street, town and country are known."""
+        """Return the seller's address, or None unless street, city and country are known."""
         if not await self.exist(organizer):
             return None
         address = (await self.of(organizer)).seller.address
@@ -173,7 +173,6 @@ class InvoiceDetailsOperations:
         problems=("no_invoice_details",),
     )
     async def read(self, organizer: str) -> InvoiceDetails:
-        """The details."""
         return await self.of(organizer)
 
     @Operation(
@@ -188,7 +187,6 @@ class InvoiceDetailsOperations:
         returns="The details",
     )
     async def save(self, organizer: str, body: InvoiceDetails) -> InvoiceDetails:
-        """Replace the details."""
         body.phone = parse_phone_number(body.phone) or body.phone.strip()
         body.tax_number = parse_tax_number(body.tax_number)
         faults = [*check_postal_address("", body), *_missing(body)]
@@ -215,9 +213,9 @@ async def _replace(records: RecordStore[T], organizer: str, record_id: str, valu
 
 
 def _missing(body: InvoiceDetails) -> Iterator[FieldFault]:
-    """What the law wants on an invoice."""
-    wanted = ["name"] if body.receipts else ["name", "street", "city", "country"]
-    for name in wanted:
+    """Yield a fault for each legally required field that is empty."""
+    required = ["name"] if body.receipts else ["name", "street", "city", "country"]
+    for name in required:
         if not getattr(body, name).strip():
             yield FieldFault(f"/{name}", "missing")
     if not body.receipts and not (body.vat_id.strip() or body.tax_number.strip()):

@@ -116,15 +116,16 @@ class InvoiceService:
         return [] if await self._has_stale_address(registration, bill) else [bill]
 
     async def _has_stale_address(self, registration: Registration, bill: Bill) -> bool:
-        """An address correction reaches an order's registrations one by one. Until then, the links of the
-        others may be with a stranger."""
+        """Whether an address correction has reached the billing registration but not yet this one, whose
+        link may then be in a stranger's hands.
+        """
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
             return False
         own, buyer = await self._buyer_in(registration, bill), await self._buyer_in(bill.registration, bill)
         return own is None or buyer is None or not same_email(own.email, buyer.email)
 
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
-        """None if the buyer was erased. The holder stands in for one whom old rules did not record."""
+        """Return the buyer, or None if erased. The holder is used if old rules did not record the buyer."""
         contact = await find_buyer(self._ports.queries, registration, bill.order)
         event, box = (
             (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
@@ -160,9 +161,9 @@ class InvoiceService:
 
         People get it in the `language` of their request, and from the organizer in that of their mails.
         """
-        is_practice = await self.practises(subject)
+        is_test_mode = await self.practises(subject)
         may_sample = subject.link is None or subject.registration.is_test
-        if is_practice and (not may_sample or bill is None or not bill.takes_practice_invoice):
+        if is_test_mode and (not may_sample or bill is None or not bill.takes_practice_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
@@ -174,19 +175,19 @@ class InvoiceService:
         person = await self._buyer_in(bill.registration, bill)
         if person is None:
             raise Problem("person_erased")
-        known = await self.present_texts(bill) if bill.documents or is_practice else None
-        texts = await self._order_texts(bill, _texts(details, buyer, person.name, person.email), known)
+        existing = await self.present_texts(bill) if bill.documents or is_test_mode else None
+        texts = await self._order_texts(bill, _texts(details, buyer, person.name, person.email), existing)
         if subject.link is None:
             preferred = person.locale or bill.entry.event.spec.title.default
             language = preferred if bill.invoice is None else bill.invoice.language
-        if is_practice and known is not None:
-            if known.buyer != texts.buyer:
+        if is_test_mode and existing is not None:
+            if existing.buyer != texts.buyer:
                 raise Problem("practice_invoice")
             return
-        if known is not None and _says_the_same(bill, known, texts, by_organizer=subject.link is None):
+        if existing is not None and _says_the_same(bill, existing, texts, by_organizer=subject.link is None):
             return
-        most = limits.INVOICES_ASKED_MAX if subject.link is None else limits.INVOICES_BY_BUYER_MAX
-        if len(bill.documents) >= most:
+        max_documents = limits.INVOICES_ASKED_MAX if subject.link is None else limits.INVOICES_BY_BUYER_MAX
+        if len(bill.documents) >= max_documents:
             raise Problem("too_many_invoices")
         event, registration = bill.entry.event, bill.registration
         prefix = await self.series.for_new_invoice(event)
@@ -243,18 +244,25 @@ class InvoiceService:
         entry: CachedEvent,
         command: str,
         body: RegisterBody,
-        made: Register,
+        register: Register,
         locale: str,
         dates: int,
         moved: bool,
     ) -> InvoiceWish:
-        """The invoice that a buyer asks for while registering, for so many occurrences. It is issued when
-        there is something to pay for. A buyer who has `moved` from another occurrence is asked later for a
-        missing address. Raises `Problem`."""
+        """Build the invoice request of a new order for `dates` occurrences. Raises `Problem`.
+
+        The invoice is issued once something is charged. A buyer who has `moved` from another occurrence is
+        asked later for a missing address.
+        """
         event = entry.event
         details = await self.details.of(event.organizer)
-        buyer, prices = body.invoice or Buyer(), ordered_minor(event.spec, made, self._ports.clock.now_ms())
-        currency = next((each.currency for each in event.spec.categories if each.may_cost), "")
+        buyer, prices = (
+            body.invoice or Buyer(),
+            ordered_minor(event.spec, register, self._ports.clock.now_ms()),
+        )
+        currency = next(
+            (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
+        )
         faults = list(_missing("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
         if faults and not moved:
             raise invalid_body(*faults)
@@ -278,7 +286,11 @@ class InvoiceService:
         )
 
     async def _language(self, event: Event, locale: str) -> str:
-        """Invoices are rendered for each download, so an unfinished translation would change issued ones."""
+        """Choose a fully translated language.
+
+        Invoices are rendered on each download, so completing a translation would otherwise change issued
+        ones.
+        """
         branding = await self._brandings.find(event.organizer, event.id)
         written = written_languages(branding.languages, event.spec.languages)
         complete = [language for language in written if language in STANDARD_LANGUAGES]
@@ -286,8 +298,8 @@ class InvoiceService:
 
     async def read(self, registration: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
         """The registration's invoices with their texts."""
-        (said,) = await read_texts(self._ports.vault, [registration])
-        return list(zip(registration.invoices or (), said, strict=True))
+        (contents,) = await read_texts(self._ports.vault, [registration])
+        return list(zip(registration.invoices or (), contents, strict=True))
 
     async def present_texts(self, bill: Bill) -> InvoiceTexts | None:
         """The texts of the order's last document, or of the invoice that was asked for with the order."""
@@ -305,7 +317,7 @@ class InvoiceService:
         return None if texts is None else buyer_of(texts)
 
     async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:
-        """What is stored about its contact, for their own report."""
+        """Return the invoices of these holder versions, for the person's data export."""
 
         def shown(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
             years = self._settings.current.invoice_years
@@ -323,14 +335,14 @@ class InvoiceService:
             )
 
         spans = [range(registration.held_since(holder), holder + 1) for holder in holders]
-        found = [
+        invoices = [
             shown(invoice, texts)
             for invoice, texts in await self.read(registration)
             if any(invoice.holder in span for span in spans) and not invoice.received
         ]
-        wished = await read_wish(self._ports.vault, registration)
+        requested = await read_wish(self._ports.vault, registration)
         is_buyer = any(1 in span for span in spans)
-        return [*found, shown(None, wished)] if wished is not None and is_buyer else found
+        return [*invoices, shown(None, requested)] if requested is not None and is_buyer else invoices
 
     async def needs_address(self, bill: Bill) -> bool:
         """Whether an invoice that is issued now needs the buyer's address."""
@@ -340,16 +352,19 @@ class InvoiceService:
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
     async def practises(self, subject: RegistrationAccess) -> bool:
-        """Whether only practice or test money pays for a registration, which then takes no invoice number."""
-        found = subject.registration
-        if found.payment is UNSET or found.has_sample_invoice or found.invoices:
-            return found.has_sample_invoice
-        waits = found.payment.method is PaymentMethod.ONLINE and found.status is RegistrationStatus.HELD
-        return waits and not await self._online_sales.accepts_real_payments(subject.entry.event)
+        """Whether the registration is paid only with test money, and so gets no invoice number."""
+        order = subject.registration
+        if order.payment is UNSET or order.has_sample_invoice or order.invoices:
+            return order.has_sample_invoice
+        awaits_payment = (
+            order.payment.method is PaymentMethod.ONLINE and order.status is RegistrationStatus.HELD
+        )
+        return awaits_payment and not await self._online_sales.accepts_real_payments(subject.entry.event)
 
     async def may_ask(self, subject: RegistrationAccess, bill: Bill) -> bool:
-        """Whether the buyer can get an invoice themselves: not long after the event, not in practice, and not
-        if their order is charged nothing."""
+        """Whether the buyer may request an invoice: something is charged, the deadline has not passed, and
+        the order is not in test mode.
+        """
         if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
             return False
         return subject.registration.is_test or not await self.practises(subject)
@@ -393,7 +408,7 @@ def _says_the_same(bill: Bill, known: InvoiceTexts, texts: InvoiceTexts, *, by_o
 
 
 def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
-    """Where to pay by bank transfer. What is not registered yet has no reference."""
+    """Return the event's account for bank transfers, if any. A new order has no reference yet."""
     transfer = None if spec.payment is None else spec.payment.transfer
     if transfer is None:
         return None
@@ -417,7 +432,7 @@ def _paid_on(bill: Bill) -> str:
 def _missing(
     pointer: str, buyer: Buyer, details: InvoiceDetails, total: tuple[str, int], language: str
 ) -> Iterator[FieldFault]:
-    """What an invoice over this currency and sum lacks of the address. A receipt needs none."""
+    """Yield a fault for each missing address field that this total requires. Receipts require none."""
     if details.receipts or not needs_address(*total):
         return
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
@@ -443,7 +458,7 @@ def _buyer_party(details: InvoiceDetails, buyer: Buyer, contact_name: str) -> In
 
 
 def _texts(details: InvoiceDetails, buyer: Buyer, contact_name: str, contact_email: str) -> InvoiceTexts:
-    """Who sells and who buys."""
+    """Build the invoice texts with the seller, the buyer and the national profile."""
     seller, party = details.seller, _buyer_party(details, buyer, contact_name)
     profile = None if details.receipts else choose_profile(seller, party)
     return InvoiceTexts(

@@ -32,14 +32,14 @@ from veltrix.schemas.countries import frozen_country_name
 from veltrix.texts import texts
 
 
-def sheet_of(invoice: Invoice, said: InvoiceTexts) -> InvoiceRenderInput:
-    """All that the template shows of one invoice, with its electronic form."""
-    return _Sheet(invoice, said).drawing()
+def sheet_of(invoice: Invoice, content: InvoiceTexts) -> InvoiceRenderInput:
+    """Return the template data of one invoice, together with its XML."""
+    return _Sheet(invoice, content).drawing()
 
 
-def electronic_of(invoice: Invoice, said: InvoiceTexts) -> bytes | None:
-    """The electronic form alone; None if there is none."""
-    return _Sheet(invoice, said).electronic()
+def electronic_of(invoice: Invoice, content: InvoiceTexts) -> bytes | None:
+    """Return the invoice's XML, or None if it has no electronic form."""
+    return _Sheet(invoice, content).electronic()
 
 
 def _lines_until_0_7(party: InvoiceParty) -> list[str]:
@@ -47,11 +47,11 @@ def _lines_until_0_7(party: InvoiceParty) -> list[str]:
 
 
 class _Sheet:
-    def __init__(self, invoice: Invoice, said: InvoiceTexts) -> None:
+    def __init__(self, invoice: Invoice, content: InvoiceTexts) -> None:
         self._invoice = invoice
-        self._said = said
-        self._conventions = said.conventions or InvoiceConventions(
-            _lines_until_0_7(said.seller), _lines_until_0_7(said.buyer)
+        self._said = content
+        self._conventions = content.conventions or InvoiceConventions(
+            _lines_until_0_7(content.seller), _lines_until_0_7(content.buyer)
         )
         self._words: Mapping[str, Any] = {**texts(invoice.language, "invoices"), **self._conventions.words}
         self._taxed = any(line.tax_bp for line in invoice.lines)
@@ -59,27 +59,30 @@ class _Sheet:
     def electronic(self) -> bytes | None:
         if not has_electronic(self._invoice, self._said):
             return None
-        said = self._said
-        if not said.exempt:
-            said = msgspec.structs.replace(said, exempt=self._words["exempt"])
-        return write_electronic(self._invoice, said, self._terms() or self._about(), self._legal_notes())
+        content = self._said
+        if not content.exempt:
+            content = msgspec.structs.replace(content, exempt=self._words["exempt"])
+        return write_electronic(self._invoice, content, self._terms() or self._about(), self._legal_notes())
 
     def drawing(self) -> InvoiceRenderInput:
-        invoice, said, words = self._invoice, self._said, self._words
-        kind, abroad = kind_of(invoice, said, invoice.language), said.buyer.country != said.seller.country
-        seller = self._address(
-            said.seller, self._conventions.seller_lines, with_country=abroad and said.look is not None
+        invoice, content, words = self._invoice, self._said, self._words
+        kind, abroad = (
+            kind_of(invoice, content, invoice.language),
+            content.buyer.country != content.seller.country,
         )
-        buyer = self._address(said.buyer, self._conventions.buyer_lines, with_country=abroad)
+        seller = self._address(
+            content.seller, self._conventions.seller_lines, with_country=abroad and content.look is not None
+        )
+        buyer = self._address(content.buyer, self._conventions.buyer_lines, with_country=abroad)
         electronic = self.electronic()
         data: dict[str, Any] = {
             "title": f"{kind} {invoice.name}",
             "kind": f"{kind} {invoice.name}",
             "language": invoice.language,
             "paper": self._conventions.paper,
-            "organizer": said.seller.name,
-            "seller": [said.seller.name, *seller, *self._numbers(said.seller), *self._contact()],
-            "buyer": [said.buyer.name, *buyer],
+            "organizer": content.seller.name,
+            "seller": [content.seller.name, *seller, *self._numbers(content.seller), *self._contact()],
+            "buyer": [content.buyer.name, *buyer],
             "facts": self._facts(),
             "heading": invoice.title,
             "about": self._about(),
@@ -88,17 +91,21 @@ class _Sheet:
             "sums": self._sums(),
             "glance": self._glance(),
             "total": [
-                words["credited" if invoice.cancels and not said.receipt else "total"],
+                words["credited" if invoice.cancels and not content.receipt else "total"],
                 self._amount(invoice.total_minor()),
             ],
             "after": self._after(),
             "terms": self._terms(),
             "account": self._account(),
             "notes": self._notes(),
-            "footer": [each for each in (said.seller.name, said.seller.email) if each],
+            "footer": [line for line in (content.seller.name, content.seller.email) if line],
         }
         return InvoiceRenderInput(
-            data, invoice.date, "" if electronic is None else electronic.decode(), said.look, said.profile
+            data,
+            invoice.date,
+            "" if electronic is None else electronic.decode(),
+            content.look,
+            content.profile,
         )
 
     def _amount(self, minor: int) -> str:
@@ -125,14 +132,14 @@ class _Sheet:
         return [line for line in (*lines, country) if line]
 
     def _numbers(self, party: InvoiceParty) -> list[str]:
-        given = {
+        identifiers = {
             "vat_id": party.vat_id,
             "tax_number": party.tax_number,
             "registration": party.registration,
         }
         if (siren := self._siren(party)) not in re.sub(r"\D", "", party.registration):
-            given["siren"] = siren
-        return [self._words[name].format(number=number) for name, number in given.items() if number]
+            identifiers["siren"] = siren
+        return [self._words[name].format(number=number) for name, number in identifiers.items() if number]
 
     def _siren(self, party: InvoiceParty) -> str:
         return siren_of(party) if self._said.profile is Profile.FRANCE else ""
@@ -142,8 +149,10 @@ class _Sheet:
         return [f"{seller.contact}, {seller.phone}"] if self._said.profile is Profile.XRECHNUNG else []
 
     def _legal_notes(self) -> dict[str, str]:
-        """What French law wants on every invoice, by subject code. Penalty and fee are those of the law,
-        unless the seller has a penalty of their own."""
+        """Return the notes that French law requires, by subject code.
+
+        The seller may override the legal penalty.
+        """
         if self._said.profile is not Profile.FRANCE:
             return {}
         words, penalty = self._words["french"], self._said.seller.late_penalty
@@ -155,7 +164,7 @@ class _Sheet:
 
     def _facts(self) -> list[list[str]]:
         invoice, words, buyer = self._invoice, self._words, self._said.buyer
-        service = " – ".join(dict.fromkeys(self._day(each) for each in (invoice.starts, invoice.ends)))
+        service = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
         paid_on = "" if invoice.cancels or not self._said.paid_on else self._day(self._said.paid_on)
         rows = [
             (words["number"], invoice.name),
@@ -177,7 +186,7 @@ class _Sheet:
         return [words["item"], words["count"], words["price"], words["amount"]]
 
     def _row(self, line: InvoiceLine) -> dict[str, Any]:
-        names = [self._said.names[seat] for seat in line.seats if seat in self._said.names]
+        names = [self._said.names[number] for number in line.seats if number in self._said.names]
         numbers = [str(len(line.seats)), self._amount(line.price_minor)]
         if self._taxed:
             numbers.append(self._percent(line.tax_bp))
@@ -190,24 +199,24 @@ class _Sheet:
         if not self._taxed:
             return []
         sums = rate_sums(self._invoice.lines)
-        rows = [[self._words["net"], self._amount(sum(each.net_minor for each in sums))]]
-        for each in sums:
-            if not each.gross_minor:  # free tickets
+        rows = [[self._words["net"], self._amount(sum(rate.net_minor for rate in sums))]]
+        for rate in sums:
+            if not rate.gross_minor:  # free tickets
                 continue
             label = self._words["tax_on"].format(
-                rate=self._percent(each.tax_bp), net=self._amount(each.net_minor)
+                rate=self._percent(rate.tax_bp), net=self._amount(rate.net_minor)
             )
-            rows.append([label, self._amount(each.tax_minor)])
+            rows.append([label, self._amount(rate.tax_minor)])
         return rows
 
     def _after(self) -> list[list[str]]:
-        """What was paid already, and which part is a gift."""
+        """Return the rows for the donated part and for a partial payment."""
         invoice, words = self._invoice, self._words
         total_minor, rows = invoice.total_minor(), list[list[str]]()
         if self._said.deductible and not invoice.cancels:
-            given_minor = gift_minor(invoice, self._said)
-            rows.append([words["worth"], self._amount(total_minor - given_minor)])
-            rows.append([words["gift"], self._amount(given_minor)])
+            donated_minor = gift_minor(invoice, self._said)
+            rows.append([words["worth"], self._amount(total_minor - donated_minor)])
+            rows.append([words["gift"], self._amount(donated_minor)])
         owes_minor = owed_minor(invoice)
         if 0 < owes_minor < total_minor:
             rows.append([words["paid"], self._amount(total_minor - owes_minor)])
@@ -225,9 +234,11 @@ class _Sheet:
         return str(words[self._how_to_pay()].format(amount=self._amount(owes_minor), day=self._day(day)))
 
     def _how_to_pay(self) -> str:
-        """The name of the text that asks for the money. Places are held until some time of the due day, which
-        may be just after midnight. Documents without a look are of version 0.5 and before, and say what they
-        said."""
+        """Return the key of the text that asks for payment.
+
+        It says "before" the due day, because a hold may end just after midnight. Documents without `look` are
+        from release 0.5 or earlier and keep their original wording.
+        """
         invoice, is_old = self._invoice, self._said.look is None
         if invoice.due is not UNSET:
             return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
@@ -259,7 +270,9 @@ class _Sheet:
         return f"{name}_part" if self._invoice.partly else name
 
     def _glance(self) -> str:
-        """What a cancellation means, so that nobody pays it, or that the document is only for practice."""
+        """Return the notice that marks a test-mode sample, or explains a credit note so that nobody pays
+        it.
+        """
         if self._invoice.is_practice:
             return str(self._words["practice_note"])
         if not self._invoice.cancels:

@@ -89,22 +89,22 @@ class _InvoicedOrder:
         return [document for document in self.documents if not document.invoice.cancels]
 
     def valid_invoices(self) -> list[ReportDocument]:
-        """Those that no credit note cancels completely."""
+        """Return the invoices that no credit note cancels completely."""
         invoices = (document.invoice for document in self.documents)
         cancelled = {invoice.about for invoice in invoices if invoice.cancels and not invoice.partly}
         return [document for document in self.invoices() if document.invoice.name not in cancelled]
 
     def open_minor(self) -> int:
-        """Nobody owes more than is charged, even while the credit note for it is pending."""
+        """Return the unpaid amount, limited to the current charges even while a credit note is pending."""
         invoiced_minor = sum(document.signed(document.invoice.total_minor()) for document in self.documents)
         return max(0, min(invoiced_minor, self.charged_minor) - self.paid_minor)
 
 
 class MonthlyReport:
-    """Takes all of an organizer's documents, and then the facts of the journal up to `position`.
+    """The report of one month, built from all of an organizer's documents and the journal up to `position`.
 
-    `shares`: under rules 10 or earlier, a transferred ticket got an order of its own, but stayed on the
-    previous holder's invoice. This has the order of that invoice for each such order.
+    Under rules 10 or earlier, a transferred ticket got its own order but stayed on the previous holder's
+    invoice. `shares` maps each such order to the order of that invoice.
     """
 
     def __init__(
@@ -118,7 +118,7 @@ class MonthlyReport:
     ) -> None:
         self.month = month
         self.documents: list[ReportDocument] = []
-        """Those of the month, by event and number."""
+        """The documents of the month, sorted by event and number."""
         self.cash_entries: list[CashEntry] = []
         self.sales: list[ListedSale] = []
         self.has_old_layout = month in closed.closings and not closed.closings[month].closed_ms
@@ -179,7 +179,7 @@ class MonthlyReport:
             self._add_sale(fact, day, sale)
 
     def _add_open_amount(self, row: JournalRow) -> None:
-        """A charge is due from its order, and a refund is owed to its payer."""
+        """Add a row to the open amounts: charges count for their order, and refunds for their payer."""
         totals, payer = totals_of(row.row), row.row.payer if isinstance(row.row, Entry) else row.row.order
         for order, change in (
             (row.row.order, Totals(due_minor=totals.due_minor)),
@@ -194,11 +194,11 @@ class MonthlyReport:
                 self._not_offset[entry.payment] += taking * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
-        """At the end of the month."""
-        left, disputed = +self._not_offset, Counter[tuple[str, str]]()
+        """Return the amounts that are due, owed or disputed at the end of the month."""
+        remaining, disputed = +self._not_offset, Counter[tuple[str, str]]()
         for (payment, registration, payer), held_minor in self._held.items():
-            if (part_minor := min(held_minor, left[payment])) > 0:
-                left[payment] -= part_minor
+            if (part_minor := min(held_minor, remaining[payment])) > 0:
+                remaining[payment] -= part_minor
                 disputed[registration, payer] += part_minor
         return [
             amount._replace(disputed_minor=disputed[key])

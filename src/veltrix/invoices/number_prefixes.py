@@ -43,9 +43,9 @@ class Prefix(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class InvoicePrefixOperations:
-    """Handlers of the prefix, and the prefix for those who write invoices.
+    """Assigns invoice prefixes, and provides them to the API and to the code that issues invoices.
 
-    A record for each prefix has the event that took it. Its id is the prefix without regard to case.
+    Each prefix has a record that names its event. The record's id is the prefix in upper case.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class InvoicePrefixOperations:
         problems=("unknown_event",),
     )
     async def read(self, event: Event) -> Prefix:
-        """The prefix; without one, the event takes one that is free."""
+        """Return the event's prefix, assigning a free one if it has none."""
         return Prefix(await self.of(event))
 
     @Operation(
@@ -90,11 +90,11 @@ class InvoicePrefixOperations:
         problems=("unknown_event",),
     )
     async def save(self, request: HttpRequest, body: UnreadBody[Prefix]) -> Prefix:
-        """Take another prefix, and give back the old one."""
+        """Claim a new prefix and release the old one."""
         try:
             prefix = (await body.read()).prefix
         except Problem as problem:
-            if [each.code for each in problem.errors] != ["wrong_form"]:
+            if [fault.code for fault in problem.errors] != ["wrong_form"]:
                 raise
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
         event = (await load_own_event(self._event_cache, request)).event
@@ -128,39 +128,39 @@ class InvoicePrefixOperations:
         return prefix
 
     async def of(self, event: Event) -> str:
-        """The event's prefix. If it has none, it takes one made of its address."""
-        found = await self.records.page(event.organizer, 1, event=event.id)
-        if found:
-            return found[0].value.prefix
+        """Return the event's prefix. If it has none, claim one derived from its slug."""
+        records = await self.records.page(event.organizer, 1, event=event.id)
+        if records:
+            return records[0].value.prefix
         stem = default_stem(event.spec.slug, event.spec.starts_local)
         separator = "-" if stem[-1].isdigit() else ""
         for number in range(1, _TRIES):
             prefix = f"{stem}{separator}{number}-" if number > 1 else f"{stem}-"
             if await self._take(event, prefix):
                 return prefix
-        prefix = f"{event.id[-limits.INVOICE_PREFIX_MAX_CHARS + 1 :].upper()}-"  # many have like addresses
+        prefix = f"{event.id[-limits.INVOICE_PREFIX_MAX_CHARS + 1 :].upper()}-"  # too many similar slugs
         if await self._take(event, prefix):
             return prefix
         raise Problem("unavailable").retry_after(1)
 
     async def has_any(self, organizer: str) -> bool:
-        """False if the organizer has no invoices, and nobody has asked for one."""
+        """Whether any event has a prefix. If not, no invoice was ever issued or requested."""
         return bool(await self.records.page(organizer, 1))
 
     async def _take(self, event: Event, prefix: str) -> bool:
-        """Whether the event has this prefix now, or had it already."""
-        now_ms, record = self._ports.clock.now_ms(), prefix.upper()
+        """Try to claim a prefix, and return whether the event now owns it."""
+        now_ms, record_id = self._ports.clock.now_ms(), prefix.upper()
         (added,) = await self.records.add(
-            self.records.new(event.organizer, record, Prefix(prefix), now_ms, event=event.id)
+            self.records.new(event.organizer, record_id, Prefix(prefix), now_ms, event=event.id)
         )
         if added:
             return True
-        known = await self.records.get(event.organizer, record)
-        return known is not None and known.document.event == event.id
+        existing = await self.records.get(event.organizer, record_id)
+        return existing is not None and existing.document.event == event.id
 
 
 def default_stem(slug: str, starts_local: str) -> str:
-    """The beginning of an event's numbers, made of its address: `gala` gives `GALA`. A long one is
+    """Derive the stem of a prefix from an event's slug: `gala` gives `GALA`. A long one is
     abbreviated: in 2027 `harbour-conference` gives `HC27`. Occurrences keep their day: `POTTERY-310318`."""
     name = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
     if dated := re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", name):

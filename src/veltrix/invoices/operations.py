@@ -113,8 +113,6 @@ _EXAMPLE: Final = {
 
 
 class InvoiceOperations:
-    """Handlers of invoices."""
-
     def __init__(
         self,
         queries: Queries,
@@ -166,8 +164,8 @@ class InvoiceOperations:
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
             # Requests without an order keep the fingerprint that they had before there was one.
             content = body if body.order else {"buyer": body.buyer}
-            answer = await self._registrations.submit_action(request, "invoices", billing, command, content)
-            if answer.status == HTTPStatus.ACCEPTED:  # it is not decided yet
+            response = await self._registrations.submit_action(request, "invoices", billing, command, content)
+            if response.status == HTTPStatus.ACCEPTED:  # it is not decided yet
                 raise Problem("unavailable").retry_after(1)
 
         bills = await self._invoices.bills_for(subject, request.key)
@@ -205,7 +203,7 @@ class InvoiceOperations:
         problems=(*BY_REF, "unknown_file", "overloaded"),
     )
     async def printed(self, request: HttpRequest) -> HttpResponse:
-        """The PDF. Only some are drawn at once, so that a rush leaves room for registrations."""
+        """Render the PDF. Concurrent renders are limited, so that they cannot crowd out registrations."""
         event, invoice, texts = await self._find(request)
         if self._drawing >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
@@ -213,10 +211,10 @@ class InvoiceOperations:
         try:
             sheets = [sheet_of(invoice, texts)]
             looks = await self.looks(event, sheets)
-            (drawn,) = await cancel_on_disconnect(request, draw(self._isolation, looks, sheets))
+            (pdf,) = await cancel_on_disconnect(request, draw(self._isolation, looks, sheets))
         finally:
             self._drawing -= 1
-        return pdf_response(drawn, invoice.name)
+        return pdf_response(pdf, invoice.name)
 
     @Operation(
         "GET",
@@ -233,15 +231,15 @@ class InvoiceOperations:
     async def electronic(self, request: HttpRequest) -> HttpResponse:
         """The electronic invoice."""
         _, invoice, texts = await self._find(request)
-        written = electronic_of(invoice, texts)
-        if written is None:
+        xml = electronic_of(invoice, texts)
+        if xml is None:
             raise Problem("no_electronic_invoice")
         name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
-        return HttpResponse(200, written, [name], _XML.encode())
+        return HttpResponse(200, xml, [name], _XML.encode())
 
-    async def looks(self, event: Event, drawings: Iterable[InvoiceRenderInput]) -> Looks:
-        """How these invoices of an event look."""
-        return await looks_of(self._brandings, self._images.content, event, drawings)
+    async def looks(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> Looks:
+        """Load the logos and colours of these invoices of an event."""
+        return await looks_of(self._brandings, self._images.content, event, documents)
 
     async def _list(self, request: HttpRequest, subject: RegistrationAccess) -> InvoiceList:
         invoices, years = self._invoices, self._settings.current.invoice_years
@@ -251,11 +249,11 @@ class InvoiceOperations:
         for bill in sorted(bills, key=lambda bill: bill is default):
             for document in await invoices.documents(bill):
                 items[document.invoice.name] = _invoice_out(bill, document, years, today)
-        own = next((bill for bill in bills if bill.order == subject.order), None)
+        own_bill = next((bill for bill in bills if bill.order == subject.order), None)
         details = await invoices.details.offered(subject.entry.event.organizer)
         return InvoiceList(
             [*items.values()],
-            own is not None and await invoices.may_ask(subject, own),
+            own_bill is not None and await invoices.may_ask(subject, own_bill),
             0 if default is None else default.total_minor,
             default is not None and await invoices.needs_address(default),
             details is not None and details.receipts,
@@ -274,7 +272,7 @@ class InvoiceOperations:
 
 
 def _default(bills: Sequence[Bill]) -> Bill | None:
-    """The first that is charged anything."""
+    """Return the bill to invoice by default, preferring one with charges and then one with documents."""
     return max(bills, key=lambda bill: (bill.total_minor > 0, bool(bill.documents)), default=None)
 
 

@@ -1,4 +1,8 @@
-"""A working copy of an account, on which rules move money. `allocation.py` assigns money to seats."""
+"""A mutable copy of an account, on which rules move money. `allocation.py` assigns money to tickets.
+
+A `seat` field holds a ticket number, and a pot is what money counts as, such as a price, a fee or a refund
+owed.
+"""
 
 from __future__ import annotations
 
@@ -51,13 +55,13 @@ def position_of(funds: Funds) -> Position:
 
 
 class Bookkeeper:
-    """All dictionaries are in the order of their entries' age, and hold no zeros."""
+    """A mutable account. Its dictionaries list the oldest entry first and hold no zero amounts."""
 
     def __init__(self, account: Account) -> None:
         self.order = account.order
         self.charges: dict[Claim, int] = {}
         self.rates: dict[int, tuple[str, Rates]] = {}
-        """The category and VAT rates of each seat, as they were when it was charged."""
+        """The type and VAT rates of each ticket, as they were when it was charged."""
         for charge in account.charges:
             self.charges[Claim(charge.seat, charge.order, charge.pot)] = charge.amount_minor
             self.rates[charge.seat] = charge.category, charge.rates
@@ -103,7 +107,7 @@ class Bookkeeper:
             self.charges.pop(claim, None)
 
     def raise_price(self, seat: int, amount_minor: int) -> None:
-        """Charge the orders whose price for the seat has lapsed, and the rest to the present holder."""
+        """Raise a ticket's price: charge the orders whose price has lapsed first, then the current holder."""
         lapsed = [
             (claim, self.lapsed.pop(claim) - self.charges.get(claim, 0))
             for claim in list(self.lapsed)
@@ -160,9 +164,9 @@ class Bookkeeper:
         return tuple(Funds(*position, part_minor) for position, part_minor in parts)
 
     def reassign(self, seats: Collection[int], order: str) -> None:
-        """Move the prices that the present holder is charged for these seats to another order.
+        """Move the current holder's charges for the prices of these tickets to another order.
 
-        Part payments go along, and keep their payer.
+        Partial payments move with them and keep their payer.
         """
         for claim, amount_minor in list(self.charges.items()):
             if claim.seat in seats and (claim.order, claim.pot) == (self.order, Pot.PRICE):
@@ -173,7 +177,10 @@ class Bookkeeper:
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
-        """Remove the prices of these seats and the money that pays them. Fees and refunds stay."""
+        """Remove and return the prices of these tickets and the money that pays them.
+
+        Fees and refunds stay.
+        """
         numbers = {seat: number for number, seat in enumerate(prices_minor, 1)}
         self.lapsed = {claim: minor for claim, minor in self.lapsed.items() if claim.seat not in numbers}
         charges = []
@@ -197,7 +204,7 @@ class Bookkeeper:
         )
 
     def take_over(self, handover: Handover, seats: Sequence[int]) -> None:
-        """Put what was handed over on these seats. It replaces the prices that they were charged."""
+        """Apply a handover to these tickets, replacing the prices that they were charged."""
         for claim in [claim for claim in self.charges if claim.seat in seats and claim.pot is Pot.PRICE]:
             del self.charges[claim]
         for charge in handover.charges:

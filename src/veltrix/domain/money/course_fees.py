@@ -1,6 +1,7 @@
-"""The cancellation fee of a course: the fee for all its occurrences, rounded once, as far as it was paid.
+"""The cancellation fee of a course, which is a series whose occurrences are sold together.
 
-Money pays for the earliest occurrences first. So after a part payment, those also bear the fee of the others.
+The fee is computed for all occurrences, rounded once and limited to what was paid. Payments cover the
+earliest occurrences first, so after a partial payment those also bear the fee of the others.
 """
 
 from __future__ import annotations
@@ -17,8 +18,11 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus,
 
 
 def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: int) -> dict[str, int]:
-    """Each registration's share of the fee if all are cancelled now. Empty if each has paid its own fee and
-    these add up to the whole, or if the terms set none."""
+    """Return each registration's share of the fee if all are cancelled now.
+
+    The result is empty if the terms set no fee, or if each registration has paid its own fee and these fees
+    add up to the total.
+    """
     fees, spare, missing = dict[str, int](), dict[str, int](), dict[str, int]()
     prices, refunds, rounded_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, registration in occurrences:
@@ -51,8 +55,11 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
 
 
 def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
-    """The seats of a cancelled occurrence that bears this share of the fee. If the cancellation `decides`,
-    the fee is charged as far as it is paid; otherwise the organizer can retain it. The rest is promised."""
+    """Return the tickets of a cancelled occurrence with this share of the fee applied.
+
+    If `decides` is true, the fee is charged as far as it is paid; otherwise the organizer may retain it
+    later. The rest of the price is promised as a refund.
+    """
     left_minor, priced, tickets = (
         max(0, registration.spendable_minor() - registration.kept_minor()),
         _priced_seats(registration),
@@ -71,8 +78,7 @@ def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tu
 
 
 def with_fee_open(registration: Registration) -> tuple[Ticket, ...]:
-    """The seats after a late payment for a cancelled occurrence: the organizer decides again about those
-    whose fee was not paid."""
+    """Return the tickets with their unpaid fees reset to undecided, as needed after a late payment."""
     return tuple(
         replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _fee_of(ticket) else ticket
         for ticket in registration.seats
@@ -80,8 +86,10 @@ def with_fee_open(registration: Registration) -> tuple[Ticket, ...]:
 
 
 def never_paid_minor(registration: Registration, received_minor: int) -> tuple[int, int]:
-    """What was never paid of a cancelled occurrence's fee, and of its price. `received_minor` includes what
-    was refunded."""
+    """Return the unpaid parts of a cancelled occurrence's fee and price.
+
+    `received_minor` includes money that was refunded since.
+    """
     if registration.payment is UNSET or registration.status is not RegistrationStatus.CANCELLED:
         return 0, 0
     price_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
@@ -90,7 +98,7 @@ def never_paid_minor(registration: Registration, received_minor: int) -> tuple[i
 
 
 def _fee_of(ticket: Ticket) -> int:
-    """The highest fee that a cancelled seat can bear."""
+    """Return the highest fee that a cancelled ticket can bear."""
     return (
         (ticket.kept_minor or 0)
         if ticket.promised_minor is UNSET
@@ -99,7 +107,7 @@ def _fee_of(ticket: Ticket) -> int:
 
 
 def _priced_seats(registration: Registration) -> list[Ticket]:
-    """The confirmed seats that have a price."""
+    """Return the confirmed tickets that have a price."""
     if registration.status is not RegistrationStatus.CONFIRMED:
         return []
     return [

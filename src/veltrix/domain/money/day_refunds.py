@@ -1,11 +1,10 @@
-"""The price reduction for a cancelled day. The days that were bought share a ticket's price equally.
+"""Price reductions for cancelled days. A ticket's price is divided equally among the days bought.
 
-Eight evenings cost 180, so each one that is refunded takes 22.50 off, whatever became of the others. Add-ons
-keep their price, and add no days. Settling the account then decides what is owed to which payer, or is no
-longer due.
+If eight evenings cost 180, each refunded evening takes 22.50 off. Add-ons keep their price and add no days.
+Settling the account then determines what is owed to which payer, or is no longer due.
 
-An order's pending days are refunded before any command about it, so no rule depends on how far the job is.
-A ticket that the order gets later, by a change or in addition, costs less the same days.
+An order's pending days are refunded before any other command about it, so no rule depends on the progress of
+the refund job. Tickets that are added or changed later are reduced for the same days.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from veltrix.domain.slots.timetable import find_slot
 
 
 def pending_reductions(spec: EventSpec, day: Day, registration: Registration) -> dict[int, int]:
-    """What is still to be taken off the prices for this day, by seat number."""
+    """Return the price reductions that are still to be applied for this day, by ticket number."""
     if not _is_pending(day, registration):
         return {}
     reductions = {
@@ -33,7 +32,7 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
 
 
 def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
-    """Lower the prices without `RefundDay`: of a registration that is active again, or a draft."""
+    """Apply pending reductions to a reactivated or draft registration, without a `RefundDay` command."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
             after.seats = tuple(reduced(ticket, reductions) for ticket in after.seats)
@@ -55,7 +54,7 @@ def has_day_refund(registration: Registration, day: Day) -> bool:
 
 
 def has_reduction_notice(spec: EventSpec, day: Day, registration: Registration) -> bool:
-    """Whether `RefundDay` has told its holder of the cancelled day, or will."""
+    """Whether `RefundDay` has notified, or will notify, the holder of the cancelled day."""
     if registration.payment is UNSET or day.key in (registration.payment.deducted_days or ()):
         return False
     return has_day_refund(registration, day) or bool(pending_reductions(spec, day, registration))
@@ -70,7 +69,7 @@ def reduced(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
 
 
 def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
-    """A seat that got the full price of a new category, less the days that were refunded."""
+    """Return a ticket that has the full price of a new ticket type, reduced for the refunded days."""
     days = _finished_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
@@ -99,7 +98,7 @@ def pending_days(event: Event, registration: Registration) -> list[Day]:
 
 
 def _finished_days(event: Event, registration: Registration) -> list[Day]:
-    """The refunded days that are off its prices, or have no share in any."""
+    """Return the refunded days that are already deducted from the order's prices, or do not affect them."""
     return [
         day
         for day in event.spec.days
@@ -115,7 +114,7 @@ def _is_pending(day: Day, registration: Registration) -> bool:
 
 
 def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Day]:
-    """The days that a ticket's price was for. Whoever bought before the event had days has all."""
+    """Return the days that a ticket's price covers: all days if it was bought before the event had any."""
     keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
     if ticket.late_join:
         keys = ticket.late_join.days

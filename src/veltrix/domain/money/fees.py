@@ -1,7 +1,7 @@
-"""Sets the fees of seats: by the refund terms when they are cancelled, or by the organizer's decision.
+"""Sets the cancellation fees of tickets, by the refund terms or by the organizer's decision.
 
-A fee never exceeds the money that is there for it. The functions change `after`, a registration's new version
-whose account is still the settled one of the version before.
+A fee never exceeds the money paid. The functions modify `after`, the next version of a registration, whose
+account has not been settled again yet. `Registration.seats` holds its tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ from veltrix.domain.slots.schedule import closed_slots, seats_in_slots, stranded
 
 
 def is_firm(registration: Registration, ticket: Ticket) -> bool:
-    """Whether the seat is confirmed. Giving up a hold or a waitlist position is free."""
+    """Whether the ticket is confirmed. Giving up a hold or a waitlist position is free."""
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
     return is_confirmed and ticket.has_place and ticket.held_until_ms is None
 
 
 def waive_called_off(event: Event, before: Registration, after: Registration, numbers: Set[int]) -> set[int]:
-    """Refund in full the cancelled seats whose slots or days do not take place, whatever the terms say.
-    Returns the numbers of the other cancelled seats."""
+    """Refund in full the cancelled tickets whose slots or days do not take place, whatever the terms say.
+    Returns the numbers of the other cancelled tickets."""
     spec = event.spec
     in_closed_slots = seats_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
     if called_off := numbers & (in_closed_slots | seats_on_refunded_days(spec, before)):
@@ -58,7 +58,7 @@ def waive_called_off(event: Event, before: Registration, after: Registration, nu
 def charge_cancellation_fees(
     event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """Charge the fees of the refund terms for seats that their holder cancels. Without terms, the organizer
+    """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
     before = reprice_after_return(event, before, after, numbers)
     percent = percent_back(event.spec, before, now_ms)
@@ -78,20 +78,22 @@ def charge_cancellation_fees(
 def promise_refunds(
     event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
 ) -> None:
-    """For seats that the organizer cancels, owe what their holder would get by cancelling. The organizer
-    decides about the rest, and about tickets that were used."""
+    """Promise the refund that the holder would get by cancelling, for tickets that the organizer cancels.
+
+    The organizer decides about the rest of the price, and about used tickets.
+    """
     percent = percent_back(event.spec, before, now_ms)
     if not percent or before.payment is UNSET:
         return
-    used = {ticket.number for ticket in before.seats if ticket.checked_in_ms is not None}
+    used = {ticket_number.number for ticket_number in before.seats if ticket_number.checked_in_ms is not None}
     tickets = list(after.seats)
-    for index, seat in enumerate(tickets):
-        ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
-        if seat.number in numbers and ticket not in used and is_undecided(after, seat):
-            promised_minor = seat_refund_minor(seat, percent)
-            is_all = promised_minor == seat.price_minor
+    for index, item in enumerate(tickets):
+        ticket = item.number if item.addon is UNSET else item.addon.ticket
+        if item.number in numbers and ticket not in used and is_undecided(after, item):
+            promised_minor = seat_refund_minor(item, percent)
+            is_all = promised_minor == item.price_minor
             tickets[index] = (
-                replace(seat, kept_minor=0) if is_all else replace(seat, promised_minor=promised_minor)
+                replace(item, kept_minor=0) if is_all else replace(item, promised_minor=promised_minor)
             )
     after.seats = tuple(tickets)
 
@@ -99,7 +101,7 @@ def promise_refunds(
 def charge_downgrade_fee(
     event: Event, before: Registration, after: Registration, number: int, now_ms: int
 ) -> None:
-    """Apply the refund terms to the difference, when a holder changes a seat to a cheaper category."""
+    """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type."""
     old, new = (next(ticket for ticket in side.seats if ticket.number == number) for side in (before, after))
     difference_minor = old.price_minor - new.price_minor
     if difference_minor <= 0 or not is_firm(before, old):
@@ -117,19 +119,20 @@ def charge_downgrade_fee(
 
 
 def waive_undecided(event: Event, after: Registration) -> None:
-    """Decide that no fee is charged where none is set. For a cancelled event, that includes all seats."""
-    everything = event.status is EventStatus.CANCELLED
+    """Waive all undecided fees. For a cancelled event, that includes the tickets that are still charged."""
+    is_event_cancelled = event.status is EventStatus.CANCELLED
     waived = [
         ticket.number
         for ticket in after.seats
-        if is_undecided(after, ticket) or (everything and ticket.price_minor and is_charged(after, ticket))
+        if is_undecided(after, ticket)
+        or (is_event_cancelled and ticket.price_minor and is_charged(after, ticket))
     ]
     after.seats = tuple(replace(ticket, downgrade_minor=UNSET) for ticket in after.seats)
     set_fees(after, dict.fromkeys(waived, 0))
 
 
 def retain_undecided(after: Registration) -> None:
-    """Decide that all undecided money is a fee. Money that came too late goes to the last seats first."""
+    """Decide that all undecided money is a fee. Money that came too late goes to the last tickets first."""
     undecided = Counter[int]()
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.UNDECIDED:
@@ -152,7 +155,7 @@ def retain_undecided(after: Registration) -> None:
 
 
 def discount(after: Registration, percent: int) -> None:
-    """Take a percentage off the price of the confirmed seats. They stay valid."""
+    """Take a percentage off the price of the confirmed tickets. They stay valid."""
     after.seats = tuple(
         replace(
             ticket,
@@ -165,7 +168,7 @@ def discount(after: Registration, percent: int) -> None:
 
 
 def refund_part(after: Registration, percent: int) -> None:
-    """For a cancelled event, owe a percentage of each seat's price, as far as its money is still there."""
+    """Mark a percentage of each ticket's price as owed at a cancelled event, up to the money still held."""
     books, fees = bookkeeper_of(after), {}
     for ticket in after.seats:
         if after.status not in SEATED or not ticket.has_place:
@@ -225,7 +228,7 @@ def set_fees(after: Registration, fees: dict[int, int]) -> None:
 
 
 def _released_minor(event: Event, after: Registration) -> int:
-    """How much money the changed seats set free."""
+    """Return how much money the changes to the tickets release."""
     trial = copy(after)
     settle(event, trial)
     if after.account is UNSET or trial.account is UNSET:

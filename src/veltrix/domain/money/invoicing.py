@@ -21,7 +21,7 @@ _WHOLE_BP = 10_000
 
 @dataclass(frozen=True, slots=True)
 class RateSum:
-    """All that is taxed at one rate. `net_minor` and `tax_minor` add up to `gross_minor`."""
+    """The totals for one tax rate. `net_minor` and `tax_minor` add up to `gross_minor`."""
 
     tax_bp: int
     gross_minor: int
@@ -58,15 +58,15 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
     """The net amount of each line. Those of one rate add up to its net sum: the lines that lose most by
     rounding down get a cent more."""
     nets = [0] * len(lines)
-    for each in rate_sums(lines):
-        whole = _WHOLE_BP + each.tax_bp
-        lost: list[tuple[int, int]] = []
+    for rate_sum in rate_sums(lines):
+        whole = _WHOLE_BP + rate_sum.tax_bp
+        remainders: list[tuple[int, int]] = []
         for index, line in enumerate(lines):
-            if line.tax_bp == each.tax_bp:
-                nets[index], rest = divmod(line.price_minor * len(line.seats) * _WHOLE_BP, whole)
-                lost.append((-rest, index))
-        odd_minor = each.net_minor - sum(nets[index] for _, index in lost)
-        for _, index in sorted(lost)[:odd_minor]:
+            if line.tax_bp == rate_sum.tax_bp:
+                nets[index], remainder = divmod(line.price_minor * len(line.seats) * _WHOLE_BP, whole)
+                remainders.append((-remainder, index))
+        odd_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
+        for _, index in sorted(remainders)[:odd_minor]:
             nets[index] += 1
     return nets
 
@@ -78,11 +78,11 @@ def total_of(lines: Iterable[InvoiceLine]) -> int:
 
 def net_total(lines: Iterable[InvoiceLine]) -> int:
     """The sum without taxes."""
-    return sum(each.net_minor for each in rate_sums(lines))
+    return sum(rate_sum.net_minor for rate_sum in rate_sums(lines))
 
 
 def needs_address(currency: str, total_minor: int) -> bool:
-    """Whether the law wants the buyer's address on an invoice over this sum."""
+    """Whether the law requires the buyer's address on an invoice with this total."""
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR.get(currency)
     return above_minor is not None and total_minor > above_minor
 
@@ -97,20 +97,20 @@ def is_wrongly_marked_paid(invoice: Invoice, paid_minor: int) -> bool:
 
 
 def box_of(registration: Registration, invoice: Invoice) -> EncryptedPayload:
-    """The seller, buyer and names of a document."""
+    """Return the encrypted payload that holds the invoice's seller, buyer and attendee names."""
     documents = registration.invoices or ()
-    up_to_it = documents[: documents.index(invoice) + 1]
-    return next(document.box for document in reversed(up_to_it) if document.box is not UNSET)
+    documents_so_far = documents[: documents.index(invoice) + 1]
+    return next(document.box for document in reversed(documents_so_far) if document.box is not UNSET)
 
 
 def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLine, ...]:
     """The lines that were charged in other registrations than the billing one."""
-    own = {ticket.number for ticket in registration.seats}
-    return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own)
+    own_numbers = {ticket.number for ticket in registration.seats}
+    return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own_numbers)
 
 
 def reaches_beyond(invoice: Invoice, registration: Registration) -> bool:
-    """Whether some of the document's seats are in other registrations now. The decider cannot see those."""
+    """Whether some invoiced tickets are now in other registrations, which the decider cannot read."""
     if other_lines(invoice, registration) or is_rebooked(registration):
         return True
     return without_seats(invoice.lines, passed_seats(registration)) != invoice.lines
@@ -121,18 +121,18 @@ def is_rebooked(registration: Registration) -> bool:
 
 
 def passed_seats(registration: Registration) -> list[int]:
-    """The seats that were transferred to registrations of their own."""
+    """Return the numbers of the tickets that were transferred to registrations of their own."""
     return [ticket.number for ticket in registration.seats if ticket.passed_on is True]
 
 
 def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
-    """The lines of all other seats."""
+    """Return the invoice lines without the tickets with these numbers."""
     rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
     return tuple(line for line in rest if line.seats)
 
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
-    """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
+    """Return the price of each tax part of a ticket. A discount lowers all parts proportionally."""
     usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
     for part in ticket_type.tax_parts:
         sum_minor += part.price_minor
@@ -145,9 +145,9 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
 def amounts_of(
     lines: Iterable[InvoiceLine], events: Mapping[int, str] | None = None
 ) -> Counter[tuple[str, str]]:
-    """The sums by event and category. An invoice is correct as long as these stay, whoever has which seat.
+    """Return the totals by event and ticket type. An invoice stays correct while these are unchanged.
 
-    `events` has the event of each seat number, for lines that name none.
+    `events` maps ticket numbers to events, for lines that name no event.
     """
     amounts = Counter[tuple[str, str]]()
     for line in lines:

@@ -1,6 +1,6 @@
-"""The discounts and refund terms that an order takes along to another date.
+"""The discounts and refund terms that an order keeps when it is rebooked to another date.
 
-A change of date never changes what returning a ticket refunds at that moment.
+Rebooking never changes the refund that cancelling a ticket would give at that moment.
 """
 
 from __future__ import annotations
@@ -35,8 +35,10 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
     spec, now_ms = event.spec, new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
     shift_ms = 0 if lead_ms else target.starts_ms() - spec.starts_ms() + (old.payment.lead_ms or 0)
-    own = promised_to(spec, old)
-    promised = [replace(step, until_ms=step.until_ms + shift_ms) for step in own if old.payment.promised]
+    old_terms = promised_to(spec, old)
+    promised = [
+        replace(step, until_ms=step.until_ms + shift_ms) for step in old_terms if old.payment.promised
+    ]
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         percent = percent_back(spec, old, now_ms) or 0
@@ -44,11 +46,12 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
         better = [step for step in promised_now(target) if step.percent > percent]
         lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in better)])
         if percent_of((*promised, *promised_now(target, lead_ms)), now_ms) < percent:
-            promised += own
+            promised += old_terms
             if spec.full_refund and may_return_moved(spec, old, now_ms):
                 promised.append(PromisedRefund(spec.full_refund.until_ms, percent))
     steps = [
-        (left.category, joined.category) for left, joined in zip(old.tickets(), new.tickets(), strict=False)
+        (old_ticket.category, new_ticket.category)
+        for old_ticket, new_ticket in zip(old.tickets(), new.tickets(), strict=False)
     ]
     return MovedTerms(
         promised_until(best_steps(promised), target.starts_ms()) or UNSET,

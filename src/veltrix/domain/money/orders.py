@@ -21,9 +21,10 @@ _DIGEST_BYTES: Final = 16
 
 
 class BuyerContact(NamedTuple):
-    """`box` has the buyer's present name and address, and belongs to the event of `registration`.
+    """The contact data of an order's buyer.
 
-    `is_holder`: they still hold that registration. Otherwise they transferred it as a whole.
+    `box` holds the buyer's current name and address, encrypted for the event of `registration`. `is_holder`
+    is false if the buyer has transferred the whole registration.
     """
 
     order: str
@@ -71,7 +72,7 @@ def buyer_orders(registration: Registration) -> list[str]:
 
 
 def only_payer(registration: Registration, named: Iterable[str]) -> str:
-    """Which of the orders that a payment names has held these tickets; empty unless exactly one has."""
+    """Return the only order in `named` that has held these tickets, or "" unless there is exactly one."""
     payers = set(named).intersection(buyer_orders(registration))
     return payers.pop() if len(payers) == 1 else ""
 
@@ -86,7 +87,7 @@ def transferred_registration_ids(registration: Registration) -> list[str]:
 
 
 def buyer_link(signer: Signer, contact: BuyerContact) -> str:
-    """The link to their registration, or to their order if they transferred it."""
+    """Return the buyer's link to the registration, or to the order if they transferred the registration."""
     sign = signer.link if contact.is_holder else signer.order_link
     return sign(contact.registration.id, contact.holder)
 

@@ -1,6 +1,6 @@
-"""Refunds of tickets that were paid elsewhere. The organizer makes them, and they are in no account.
+"""Refunds of tickets that were paid outside Veltrix. The organizer pays them, and no account records them.
 
-Amounts follow from the ticket's price here, because rules cannot read what an imported list said.
+Amounts are derived from the ticket's price, because rules cannot read the amounts in an imported list.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration
 
 
 def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
-    """What the organizer has yet to refund or to decide about."""
+    """Return the amount that the organizer has yet to refund or decide about."""
     return sum(_open_minor(event, registration, ticket) for ticket in registration.seats if ticket.arranged)
 
 
@@ -26,7 +26,7 @@ def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
 
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
-    """Apply the refund terms to seats that their holder cancels."""
+    """Apply the refund terms to tickets that their holder cancels."""
     if (percent := percent_back(spec, after, now_ms)) is None:
         return
     tickets = list(after.seats)
@@ -40,7 +40,7 @@ def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int
 
 
 def _was_paid(ticket: Ticket) -> bool:
-    """In full or in part."""
+    """Whether the ticket was paid elsewhere, in full or in part."""
     return (
         ticket.arranged is not UNSET
         and ticket.arranged.kind is not Arrangement.FREE

@@ -1,7 +1,7 @@
 """The short reference that people write on a bank transfer, such as `K7WMX-3FA9T`.
 
 It has four characters of the event's hash, the number of the registration's first ticket, and a check
-character. Its 23 characters cannot be confused with each other. Their number is a prime, so the check finds
+character. The alphabet has 23 characters that cannot be confused. Because 23 is prime, the check detects
 every single wrong character and every swap of neighbours.
 
 Whoever receives the whole registration gets a longer reference, which also counts the holders before them.
@@ -51,14 +51,14 @@ def payment_reference(registration: Registration, order: str | None = None) -> s
 
 
 def payment_references(registration: Registration) -> list[str]:
-    """The references of all its holders, the first one's first."""
+    """Return the references of all holders of the registration, oldest first."""
     return [payment_reference(registration, order) for order in _holder_orders(registration)]
 
 
 def payers_by_number(registration: Registration) -> dict[int, str]:
-    """The number in each of the registration's references, and the order whose buyer was shown it.
+    """Map the number in each of the registration's references to the order whose buyer was shown it.
 
-    That is empty if several people were: rules 10 and earlier handed the reference on with the tickets.
+    The order is "" if several people were shown it: rules 10 and earlier kept the reference after a transfer.
     """
     orders = _holder_orders(registration)
     buyers = () if registration.account is UNSET else registration.account.buyers
@@ -69,7 +69,7 @@ def payers_by_number(registration: Registration) -> dict[int, str]:
 
 
 def payer_named_in(text: str, registration: Registration) -> str:
-    """The order whose reference for this registration a text has; empty unless there is exactly one."""
+    """Return the order whose reference appears in the text, or "" unless there is exactly one."""
     payers = payers_by_number(registration)
     named = [
         payers[number] for number in find_payment_references(text, registration.event) if number in payers
@@ -82,8 +82,8 @@ def read_payment_reference(text: str, event: str) -> int | None:
 
     Letter case, spaces, dashes and look-alike characters do not matter.
     """
-    plain = _plain(text)
-    return _number(plain, event) if len(plain) in _LENGTHS else None
+    normalized = _plain(text)
+    return _number(normalized, event) if len(normalized) in _LENGTHS else None
 
 
 def find_payment_references(text: str, event: str) -> list[int]:
@@ -91,31 +91,33 @@ def find_payment_references(text: str, event: str) -> list[int]:
 
     Banks break such texts anywhere, so spaces and dashes do not matter here either.
     """
-    plain, prefix = _plain(text[:_TEXT_MAX_CHARS]), _event_part(event)
-    found: dict[int, None] = {}
-    at = plain.find(prefix)
-    while at >= 0:
+    normalized, prefix = _plain(text[:_TEXT_MAX_CHARS]), _event_part(event)
+    numbers: dict[int, None] = {}
+    position = normalized.find(prefix)
+    while position >= 0:
         for length in _LENGTHS:
-            number = _number(plain[at : at + length], event)
+            number = _number(normalized[position : position + length], event)
             if number is not None:
-                found[number] = None
+                numbers[number] = None
                 break
-        at = plain.find(prefix, at + 1)
-    return list(found)
+        position = normalized.find(prefix, position + 1)
+    return list(numbers)
 
 
 def named_event(text: str, events: Mapping[str, str]) -> str:
-    """To which of these events, given by `event_key`, a bank's text has a reference; empty if to none."""
-    plain = _plain(text[:_TEXT_MAX_CHARS])
-    for at in range(len(plain) - _SHORT + 1):
-        event = events.get(plain[at : at + _EVENT_CHARS])
-        if event is not None and any(_number(plain[at : at + each], event) is not None for each in _LENGTHS):
+    """Return the event that a reference in the text belongs to, or "". `events` is keyed by `event_key`."""
+    normalized = _plain(text[:_TEXT_MAX_CHARS])
+    for position in range(len(normalized) - _SHORT + 1):
+        event = events.get(normalized[position : position + _EVENT_CHARS])
+        if event is not None and any(
+            _number(normalized[position : position + length], event) is not None for length in _LENGTHS
+        ):
             return event
     return ""
 
 
 def event_key(event: str) -> str:
-    """What all references to an event begin with."""
+    """Return the prefix of all payment references of an event."""
     return _event_part(event)
 
 
@@ -146,8 +148,11 @@ def _reference_number(registration: Registration, holder_index: int) -> int:
 
 
 def _encode(event: str, number: int) -> str:
-    """A later holder's reference has a wrong check character where a short one ends, so that it is not
-    taken for one."""
+    """Encode a number as a reference.
+
+    A later holder's reference has a deliberately wrong check character where a short reference would end, so
+    that it cannot be mistaken for one.
+    """
     chars = next((chars for chars in _NUMBER_CHARS if number < _BASE**chars), _NUMBER_CHARS[-1])
     body = _event_part(event) + _digits(number * _SPREAD % _BASE**chars, chars)
     if number >= _LATER_HOLDERS:
@@ -156,24 +161,28 @@ def _encode(event: str, number: int) -> str:
     return body + _check(body)
 
 
-def _number(plain: str, event: str) -> int | None:
-    body, check = plain[:-1], plain[-1:]
-    if len(plain) not in _LENGTHS or any(each not in _ALPHABET for each in plain) or _check(body) != check:
+def _number(normalized: str, event: str) -> int | None:
+    body, check = normalized[:-1], normalized[-1:]
+    if (
+        len(normalized) not in _LENGTHS
+        or any(char not in _ALPHABET for char in normalized)
+        or _check(body) != check
+    ):
         return None
     if not body.startswith(_event_part(event)):
         return None
-    is_later = len(plain) > _LONG
+    is_later = len(normalized) > _LONG
     if is_later:
         body = body[: _SHORT - 1] + body[_SHORT:]
     spread = 0
-    for each in body[_EVENT_CHARS:]:
-        spread = spread * _BASE + _ALPHABET.index(each)
+    for char in body[_EVENT_CHARS:]:
+        spread = spread * _BASE + _ALPHABET.index(char)
     size = _BASE ** (len(body) - _EVENT_CHARS)
     number: int = spread * pow(_SPREAD, -1, size) % size
     if not is_later:
         return number
     number += _LATER_HOLDERS
-    return number if _encode(event, number) == plain else None
+    return number if _encode(event, number) == normalized else None
 
 
 @lru_cache(maxsize=1_024)
@@ -191,5 +200,5 @@ def _digits(number: int, chars: int) -> str:
 
 
 def _check(body: str) -> str:
-    """The check character: a sum in which each place counts differently."""
-    return _ALPHABET[sum(place * _ALPHABET.index(each) for place, each in enumerate(body, 1)) % _BASE]
+    """Return the check character, computed from a sum weighted by position."""
+    return _ALPHABET[sum(place * _ALPHABET.index(char) for place, char in enumerate(body, 1)) % _BASE]

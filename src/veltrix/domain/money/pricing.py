@@ -1,7 +1,8 @@
-"""What tickets cost, and which price step they get. The rules, the pages and the API all ask here.
+"""Computes ticket prices and price steps for the rules, the pages and the API.
 
-A price step is a ticket category that another one follows (`after`), as a regular price follows an early one.
-A registration names the step of each seat, so no rule ever moves a buyer to a higher price.
+Price steps are ticket types that follow each other (`after`), as a regular price follows an early one. A
+registration names the step of each ticket, so no rule ever moves a buyer to a higher price. Fields named
+`category` hold a ticket type or its key.
 """
 
 from __future__ import annotations
@@ -22,14 +23,14 @@ from veltrix.domain.orders.payment import GroupPrice
 
 
 class AppliedCode(NamedTuple):
-    """An access code. `left`: for how many more tickets it is valid; None is unlimited."""
+    """An access code and its number of remaining uses (`left`), which is None if unlimited."""
 
     code: AccessCode
     left: int | None
 
 
 class TicketChoice(NamedTuple):
-    """One ticket of a selection. `chosen_minor` counts only if its category lets buyers choose the price."""
+    """One ticket of a selection. `chosen_minor` counts only if its type lets buyers choose the price."""
 
     category: str
     addons: tuple[str, ...] = ()
@@ -66,7 +67,7 @@ class Quote(NamedTuple):
 
     @property
     def seats(self) -> list[str]:
-        """The category of each ticket, which is what a registration must ask for."""
+        """The type key of each ticket, as a registration must request them."""
         return [line.category.key for line in self.lines if line.category.addon_to is None]
 
 
@@ -77,19 +78,22 @@ def quote(
     free: Mapping[str, int],
     applied: AppliedCode | None = None,
 ) -> Quote:
-    """What a buyer gets and pays now, with so many `free` seats in each pool. Tickets go on to the next price
-    step where theirs has run out. Unknown categories, and full add-ons without a waitlist, are left out."""
+    """Return what a buyer gets and pays now, given the `free` seats of each pool.
+
+    Tickets move to the next price step if theirs is sold out. Unknown ticket types, and full add-ons without
+    a waitlist, are omitted.
+    """
     code = None if applied is None else applied.code
-    seats = seats_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
-    left, granted, waiting = Counter(free), [], set()
-    left.subtract(
-        pool for ticket_type in filter(None, map(spec.category, seats)) for pool in ticket_type.pools
+    type_keys = seats_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
+    remaining, granted, waiting = Counter(free), [], set()
+    remaining.subtract(
+        pool for ticket_type in filter(None, map(spec.category, type_keys)) for pool in ticket_type.pools
     )
-    for index, (ticket, key) in enumerate(zip(tickets, seats, strict=True)):
+    for index, (ticket, key) in enumerate(zip(tickets, type_keys, strict=True)):
         addons = []
         for addon in filter(None, map(spec.category, ticket.addons)):
-            if all(left[pool] > 0 for pool in addon.pools):
-                left.subtract(addon.pools)
+            if all(remaining[pool] > 0 for pool in addon.pools):
+                remaining.subtract(addon.pools)
             elif spec.waitlist is None:
                 continue
             else:
@@ -103,8 +107,11 @@ def quote(
 def price_lines(
     spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode | None, now_ms: int
 ) -> list[QuoteLine]:
-    """The prices of exactly these categories. A ticket with its add-ons is one use of the code. Each ticket
-    gets the better of the code and a quantity discount."""
+    """Price exactly these ticket types.
+
+    A ticket with its add-ons is one use of the access code. Each ticket gets the better of the code's
+    discount and a quantity discount.
+    """
     covered = () if applied is None else _covered_tickets(spec, tickets, applied)
     lines, firsts = [], first_seats(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
@@ -131,7 +138,10 @@ def price_lines(
 
 
 def counts_for_quantity(ticket_type: TicketType) -> bool:
-    """Add-ons, donations, free tickets and prices that buyers choose do not."""
+    """Whether the ticket type counts towards quantity discounts.
+
+    Add-ons, donations, free tickets and prices that buyers choose do not.
+    """
     return _is_fixed_price_ticket(ticket_type) and ticket_type.price_minor > 0
 
 
@@ -142,8 +152,10 @@ def _is_fixed_price_ticket(ticket_type: TicketType) -> bool:
 def group_prices(
     spec: EventSpec, discounts: Iterable[QuantityDiscount], tickets: Mapping[int, tuple[str, GroupPrice]]
 ) -> dict[int, GroupPrice]:
-    """What these tickets, each given with its category, cost together. The most expensive ones count first,
-    and discounts never add up."""
+    """Apply quantity discounts to tickets given as (type key, price).
+
+    The most expensive tickets count first, and discounts are never combined.
+    """
     percents = dict.fromkeys(tickets, 0)
     ranked = sorted(tickets, key=lambda key: -tickets[key][1].full_minor)
     for discount in discounts:
@@ -152,8 +164,8 @@ def group_prices(
         for key in counted if further and discount.all_tickets else further:
             percents[key] = max(percents[key], discount.percent)
     prices = {}
-    for key, (category, price) in tickets.items():
-        currency = (spec.category(category) or spec.categories[0]).currency
+    for key, (type_key, price) in tickets.items():
+        currency = (spec.category(type_key) or spec.categories[0]).currency
         reduced_minor = price.full_minor - refund_minor(price.full_minor, percents[key], currency)
         prices[key] = replace(price, charged_minor=min(price.single_minor, reduced_minor))
     return prices
@@ -162,16 +174,16 @@ def group_prices(
 def marginal_prices(
     spec: EventSpec, seats: Sequence[str], applied: AppliedCode | None, now_ms: int
 ) -> list[int]:
-    """What each further seat of these categories adds to the total."""
+    """Return what each successive ticket of these types adds to the total."""
     choices = [TicketChoice(key) for key in seats]
     if not spec.quantity_discounts:
         return [line.price_minor for line in price_lines(spec, choices, applied, now_ms)]
     quotes = (Quote(price_lines(spec, choices[:count], applied, now_ms)) for count in range(len(seats) + 1))
-    return [more.total_minor - fewer.total_minor for fewer, more in pairwise(quotes)]
+    return [current.total_minor - previous.total_minor for previous, current in pairwise(quotes)]
 
 
 def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> TicketType:
-    """The category at its price for a late joiner, less the days that were over or refunded at the purchase.
+    """The ticket type priced for a late joiner, less the days that were over or refunded at the purchase.
     A day that is cancelled without a refund has no share in the price."""
     if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
         return ticket_type
@@ -190,7 +202,9 @@ def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> Ticket
 
 
 def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set[str]]:
-    """The categories that share one use of an access code, by the index of their ticket's first seat."""
+    """Return the ticket types that share one use of an access code, by the index of their group's first
+    ticket.
+    """
     uses: dict[int, set[str]] = {}
     for first, ticket in zip(
         first_seats(spec, (ticket.category for ticket in tickets)), tickets, strict=True
@@ -202,9 +216,13 @@ def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set
 def _covered_tickets(
     spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode
 ) -> Collection[int]:
-    """As many tickets as the code has uses left. Those that cannot do without it come first."""
+    """Return the indexes of the tickets that the code's remaining uses cover, preferring those that
+    require it.
+    """
     keys = code_uses(spec, tickets)
-    covered = [index for index, own in keys.items() if any(applied.code.opens((key,)) for key in own)]
+    covered = [
+        index for index, type_keys in keys.items() if any(applied.code.opens((key,)) for key in type_keys)
+    ]
     if applied.left is None or applied.left >= len(covered):
         return covered
     locked = locked_categories(spec)
@@ -212,7 +230,7 @@ def _covered_tickets(
 
 
 def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
-    """The price of one seat: the usual or the chosen one, reduced if the code is for its category."""
+    """Return the list price or chosen price of one ticket, discounted if the code applies to its type."""
     full_minor = (
         ticket_type.price_minor if chosen_minor is None or ticket_type.minimum_minor is None else chosen_minor
     )
@@ -222,7 +240,7 @@ def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: i
 
 
 def sells_at(ticket_type: TicketType, price_minor: int) -> bool:
-    """Whether this is the category's price, or one that buyers may choose."""
+    """Whether this is the ticket type's price, or one that buyers may choose."""
     if ticket_type.minimum_minor is None:
         return price_minor == ticket_type.price_minor
     return price_minor >= ticket_type.minimum_minor
@@ -254,14 +272,19 @@ def seats_across_steps(
     free: Mapping[str, int],
     code: AccessCode | None = None,
 ) -> list[str]:
-    """The category of each ticket: its own while that lasts, then its later steps. With one early ticket
-    left, three times `early` is `early, regular, regular`."""
+    """Return the type of each ticket: the requested one until it is sold out, then its later steps.
+
+    With one early ticket left, three times `early` gives `early, regular, regular`.
+    """
     return _first_steps_with_room(spec, tickets, free, lambda key: steps_on_sale(spec, key, now_ms, code))
 
 
 def steps_with_room(spec: EventSpec, tickets: Sequence[str], free: Mapping[str, int]) -> tuple[str, ...]:
-    """The category of each ticket whose price is settled, by a pass or at another date: any of its price
-    steps with a `free` seat, on sale or not. Without one, the ticket keeps its category."""
+    """Return a price step with a `free` seat, on sale or not, for each ticket that is already paid by a pass
+    or at another date.
+
+    If no step has room, the ticket keeps its type.
+    """
     return tuple(
         _first_steps_with_room(
             spec, tickets, free, lambda key: [(step, step.pools) for step in all_steps(spec, key)]
@@ -275,22 +298,27 @@ def _first_steps_with_room(
     free: Mapping[str, int],
     steps_of: Callable[[str], Iterable[tuple[TicketType, Sequence[str]]]],
 ) -> list[str]:
-    """`steps_of` lists a category's steps, each with the pools that limit it. A group is never divided."""
-    left, firsts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
+    """Return the first price step with room for each ticket, never splitting a group.
+
+    `steps_of` lists a ticket type's steps, each with the pools that limit it.
+    """
+    remaining, firsts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
     for first in dict.fromkeys(firsts):
         for step, limiting in steps_of(tickets[first]):
-            if all(left[pool] >= step.admits for pool in limiting):
-                left.subtract(step.pools * step.admits)
+            if all(remaining[pool] >= step.admits for pool in limiting):
+                remaining.subtract(step.pools * step.admits)
                 chosen[first] = step.key
                 break
     return [chosen[first] for first in firsts]
 
 
 def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
-    """A category, its later price steps, and then its earlier ones. Only a restricted category leads to
-    other restricted ones."""
-    own = spec.category(key)
-    code = AccessCode("") if own and (own.hidden or key in locked_categories(spec)) else None
+    """Return a ticket type, its later price steps, and then its earlier ones.
+
+    Restricted steps are included only if the ticket type is itself restricted.
+    """
+    ticket_type = spec.category(key)
+    code = AccessCode("") if ticket_type and (ticket_type.hidden or key in locked_categories(spec)) else None
     later = price_steps(spec, key, code)
     return later + [
         step for step in price_steps(spec, first_step(spec, key, code), code) if step not in later
@@ -312,8 +340,10 @@ def is_past_step(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Ma
 def steps_on_sale(
     spec: EventSpec, key: str, now_ms: int, code: AccessCode | None = None
 ) -> list[tuple[TicketType, list[str]]]:
-    """Those of a category and its later steps that are sold now, each with the pools that end it. No pool
-    ends the last one, and none that the next step needs too."""
+    """Return the price steps from `key` on that are on sale now, each with the pools that limit it.
+
+    Pools shared with the next step are omitted, and the last step has none.
+    """
     steps = [
         step for step in price_steps(spec, key, code) if step.window is None or step.window.contains(now_ms)
     ]
@@ -324,8 +354,10 @@ def steps_on_sale(
 
 
 def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> list[TicketType]:
-    """A category and its later steps. Of several that follow a step, the first that the buyer may have is
-    the next."""
+    """Return a ticket type and its later price steps.
+
+    If several types follow a step, the first one available to the buyer is used.
+    """
     steps: list[TicketType] = []
     step = spec.category(key)
     while step is not None and step not in steps:
@@ -336,7 +368,9 @@ def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> li
 
 
 def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str:
-    """The earliest step that leads to this category. It stands for the ticket with all its prices."""
+    """Return the key of the earliest step that leads to this ticket type, which identifies the whole
+    chain.
+    """
     seen = {key}
     while (step := spec.category(key)) is not None and step.after is not None and step.after not in seen:
         earlier = price_steps(spec, step.after, code)

@@ -39,7 +39,9 @@ class Course(NamedTuple):
 
 
 def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
-    """The terms for a purchase made now, the earliest deadline first. `lead_ms`: see `Payment`."""
+    """Return the refund terms for a purchase made now, earliest first, with deadlines moved up by
+    `lead_ms`.
+    """
     if not spec.returning or not spec.refund_steps:
         return ()
     starts_ms, ends_ms = spec.starts_ms(), spec.returning_ends_ms()
@@ -58,7 +60,9 @@ def _promised_now_to(spec: EventSpec, registration: Registration) -> tuple[Promi
 
 
 def course_returns_ms(first: EventSpec) -> int:
-    """Until when a course with this first occurrence can be cancelled; 0 if it never can."""
+    """Return the cancellation deadline of a course with this first occurrence, or 0 if it cannot be
+    cancelled.
+    """
     ends_ms = first.returning_ends_ms()
     if not first.returning:
         return 0
@@ -77,10 +81,10 @@ def promised_until(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[Pr
 
 def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
     """The better of the terms at the purchase and the present ones, the earliest deadline first."""
-    own = UNSET if registration.payment is UNSET else registration.payment.promised
-    if own is UNSET:  # the organizer decides, unless everything comes back for everybody
+    purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
+    if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
         return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _ALL)
-    return best_steps((*own, *_promised_now_to(spec, registration)))
+    return best_steps((*purchase_terms, *_promised_now_to(spec, registration)))
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
@@ -121,7 +125,9 @@ def used_tickets(registration: Registration) -> set[int]:
 
 
 def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:
-    """The offer after a move, if the holder has a ticket to take it with. Used tickets cannot be returned."""
+    """Return the full refund offered after the event moved, if it applies and the holder has an unused
+    ticket.
+    """
     has_unused = len(used_tickets(registration)) < len(registration.tickets())
     return spec.full_refund if has_unused and may_return_moved(spec, registration, now_ms) else None
 
@@ -138,12 +144,12 @@ def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:
-    """This part of a price, rounded in the buyer's favour to what can be paid."""
+    """Return a percentage of a price, rounded up to an amount that can be paid."""
     return part_minor(price_minor, percent, _ALL, currency)
 
 
 def seat_refund_minor(ticket: Ticket, percent: int) -> int:
-    """What is left to refund of a seat if the terms promise this percentage."""
+    """Return what is left to refund for a ticket if the terms promise this percentage."""
     refunded_minor = ticket.refunded_minor or 0
     return max(
         0, refund_minor(ticket.price_minor + refunded_minor, percent, ticket.currency) - refunded_minor
@@ -155,21 +161,21 @@ def coin_minor(currency: str) -> int:
     return _COIN_OF_THOUSANDTHS if MINOR_DIGITS.get(currency) == 3 else _COINS.get(currency, 1)
 
 
-def part_minor(price_minor: int, some: int, of: int, currency: str) -> int:
-    """Like `refund_minor`, for the fraction `some` / `of`."""
+def part_minor(price_minor: int, numerator: int, denominator: int, currency: str) -> int:
+    """Return a fraction of a price, rounded up to an amount that can be paid."""
     coin = coin_minor(currency)
-    return min(price_minor, -(-price_minor * some // (of * coin)) * coin)
+    return min(price_minor, -(-price_minor * numerator // (denominator * coin)) * coin)
 
 
 def check_steps(spec: EventSpec) -> str | None:
-    """The code of the fault in the refund steps, if any. Later steps must refund less."""
+    """Validate the refund steps and return an error code, or None. Later steps must refund less."""
     if len(spec.refund_steps) > limits.REFUND_STEPS_MAX:
         return "refund_steps_many"
-    before = None
+    previous = None
     for step in spec.refund_steps:
         if not 0 <= step.hours <= limits.RETURNING_UNTIL_MAX_H or not 1 <= step.percent <= _ALL:
             return "refund_step"
-        if before is not None and (step.hours >= before.hours or step.percent >= before.percent):
+        if previous is not None and (step.hours >= previous.hours or step.percent >= previous.percent):
             return "refund_steps_order"
-        before = step
+        previous = step
     return None

@@ -1,4 +1,4 @@
-"""Prices after the purchase, by the terms of the purchase: of seats that are added, changed or promoted.
+"""Prices tickets that are added, changed or promoted after the purchase, by the terms of the purchase.
 
 A ticket counts for a quantity discount until its buyer returns it, even if it is transferred or cancelled.
 The discount that the remaining tickets lose is taken off the value of what is returned, before the refund
@@ -25,7 +25,7 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 def repriced(
     event: Event, registration: Registration, ticket: Ticket, target: TicketType, code: AccessCode | None
 ) -> Ticket:
-    """The seat in this category, at the category's price for this order."""
+    """Return the ticket changed to the `target` type, at that type's price for this order."""
     if ticket.part_of:
         return replace(ticket, category=target.key, currency=target.currency)
     list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor
@@ -130,7 +130,7 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
 def prices_in_group(
     spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]
 ) -> dict[int, GroupPrice]:
-    """By seat number, the prices if the registration had been ordered with these seats."""
+    """Return the prices, by ticket number, that these tickets would have if ordered together."""
     discounts = registration.payment.discounts or () if registration.payment else ()
     group = {ticket.number: (ticket.category, ticket.group_price) for ticket in tickets if ticket.group_price}
     return group_prices(spec, discounts, group)
@@ -139,7 +139,7 @@ def prices_in_group(
 def reprice_after_return(
     event: Event, before: Registration, after: Registration, numbers: Set[int]
 ) -> Registration:
-    """Reprice `after`, whose buyer returns these seats. Returns `before` with their remaining value."""
+    """Reprice `after`, whose buyer returns these tickets. Returns `before` with their remaining value."""
     returned = {
         ticket.number: ticket.price_minor
         for ticket in before.seats
@@ -158,7 +158,7 @@ def reprice_after_return(
 def reprice_after_change(
     event: Event, before: Registration, after: Registration, old: Ticket, new: Ticket
 ) -> Registration:
-    """The same for a change to a cheaper ticket, which returns the difference."""
+    """Reprice `after` for a change to a cheaper ticket, treating the price difference as returned."""
     if old.group_price is UNSET:
         return before
     shifted = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})
@@ -187,7 +187,7 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
 def _present_value(
     event: Event, order: Registration, ticket: Ticket, price: GroupPrice, lost_minor: int
 ) -> int:
-    """A lost or gained discount shrinks like the seat's price has since, such as by refunded days."""
+    """Scale a lost or gained discount by how much the ticket's price has fallen, such as by refunded days."""
     if not price.charged_minor:
         return less_refunded_days(event, order, replace(ticket, price_minor=lost_minor)).price_minor
     coin = coin_minor(ticket.currency)
@@ -198,7 +198,7 @@ def _present_value(
 
 
 def _involves_previous_holder(registration: Registration) -> bool:
-    """Their money cannot pay a higher price, which would then be due."""
+    """Whether a previous holder has charges or payments here. Their money cannot cover a price increase."""
     account = registration.account
     return account is not UNSET and (
         any(charge.order != account.order for charge in account.charges)

@@ -23,19 +23,24 @@ def transfer_due_ms(spec: EventSpec, now_ms: int, usual_ms: int) -> int:
 
 
 def grace_end_ms(spec: EventSpec, due_ms: int) -> int:
-    """When a hold ends whose transfer was due then. It is not after `due_ms` if there is no grace period."""
+    """Return when the hold for a transfer due at `due_ms` ends.
+
+    Without a grace period, that is `due_ms` at most.
+    """
     last_ms = _next_start_ms(spec, due_ms) - limits.TRANSFER_GRACE_LEAD_MS
     return min(due_ms + spec.transfer_grace_days * limits.PAYMENT_DAY_S * 1000, last_ms)
 
 
 def _needed_ms(spec: EventSpec, now_ms: int) -> int:
-    """The start; of a course that has begun, that of the first day which a transfer can reach."""
+    """Return when the money must arrive: at the event's start or, once it has begun, on the first day that
+    a transfer can reach.
+    """
     has_begun = spec.starts_ms() <= now_ms
     return _next_start_ms(spec, now_ms + limits.TRANSFER_TAKES_MS if has_begun else now_ms)
 
 
 def _next_start_ms(spec: EventSpec, from_ms: int) -> int:
-    """The start of the next day, or else of the event. The sale of passes has only an end."""
+    """Return the start of the next day, or else of the event. For a sale of passes, return its end."""
     if spec.sells_cards:
         return spec.ends_ms()
     starts_ms = (day.starts_ms(spec.time_zone) for day in spec.scheduled_days())

@@ -21,7 +21,7 @@ from veltrix.domain.orders.registration import (
 
 
 def unpaid_tickets(registration: Registration) -> int:
-    """The tickets with a price that no money covers. Waitlisted ones count, because they become holds."""
+    """Count the priced tickets that no money covers. Waitlisted tickets count, because they become holds."""
     if registration.payment is UNSET or registration.status not in ACTIVE:
         return 0
     if registration.status in SEATED and PaymentState.DUE not in registration.payment_states():
@@ -36,12 +36,14 @@ def unpaid_tickets(registration: Registration) -> int:
 
 
 def priced_tickets(registration: Registration) -> int:
-    """The tickets that have a price, or are included in one."""
+    """Count the tickets that have a price or are part of a priced group ticket."""
     return sum(len(registration.group_of(ticket)) for ticket in registration.tickets() if ticket.price_minor)
 
 
 def is_releasable(registration: Registration) -> bool:
-    """Whether it has unpaid tickets, nobody was admitted, and no money has arrived or may be on its way."""
+    """Whether the order has unpaid tickets, no check-in, and no payment that has arrived or may be
+    pending.
+    """
     payment = registration.payment
     if payment is UNSET or payment.paid_minor or payment.questions or payment.opened is not UNSET:
         return False
@@ -49,8 +51,11 @@ def is_releasable(registration: Registration) -> bool:
 
 
 def can_be_asked_to_confirm(registration: Registration) -> bool:
-    """Whether it keeps unpaid seats for long, and its contact was never asked to confirm it by mail. The
-    dates of a booking have no mail of their own."""
+    """Whether the order holds unpaid seats for a long time and its contact was never asked to confirm it by
+    mail.
+
+    Bookings of several dates are excluded, because single dates get no mail.
+    """
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or origin.provisional or origin.verified or payment is UNSET:
         return False
@@ -87,9 +92,11 @@ def network_share(spec: EventSpec, limit: UnpaidLimit) -> int:
 
 
 def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, provisional: bool) -> int:
-    """The most that a network may have: its share, or one full order if that is more. Provisional orders add
-    to the share. Within minutes they are confirmed by mail, paid or expired, so a large network with real
-    mailboxes gets room again."""
+    """Return the maximum of unpaid tickets for a network: its share, or one full order if that is more.
+
+    Provisional orders may exceed the share. They are confirmed by mail, paid or expired within minutes, so a
+    large network with real mailboxes soon has room again.
+    """
     further = paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100 if provisional else 0
     return max(spec.seats_per_registration, network_share(spec, limit) + further)
 
@@ -103,7 +110,10 @@ def was_asked_to_confirm(registration: Registration) -> bool:
 
 
 def asks_for_mail_code(registration: Registration) -> bool:
-    """Whether it is provisional and not paid online, which takes no longer than opening a mail."""
+    """Whether the order is provisional and not paid online.
+
+    Paying online is as quick as confirming by mail.
+    """
     payment = registration.payment
     return (
         is_provisional(registration) and payment is not UNSET and payment.method is not PaymentMethod.ONLINE
@@ -111,7 +121,7 @@ def asks_for_mail_code(registration: Registration) -> bool:
 
 
 def needs_mail_code(registration: Registration) -> bool:
-    """Whether the contact must confirm it with the code in their mail: to enter a draw, or to keep a hold."""
+    """Whether the contact must enter the mailed code to join a draw or to keep a hold."""
     if registration.status is RegistrationStatus.UNVERIFIED:
         return True
     return registration.status is RegistrationStatus.HELD and asks_for_mail_code(registration)

@@ -12,7 +12,7 @@ from veltrix.domain.events.event import EventSpec
 
 
 def seat_count(spec: EventSpec, key: str) -> int:
-    """`Category.seat_count`, or 1 for an unknown category."""
+    """Return how many seats one ticket of this type takes, or 1 for an unknown type."""
     ticket_type = spec.category(key)
     return ticket_type.seat_count if ticket_type else 1
 
@@ -21,14 +21,14 @@ def first_seats(spec: EventSpec, categories: Iterable[str]) -> list[int]:
     """For each seat, the index of the first seat of its group. A single ticket has its own index."""
     firsts, indexes = [], dict[str, list[int]]()
     for index, key in enumerate(categories):
-        alike = indexes.setdefault(key, [])
-        alike.append(index)
-        firsts.append(alike[0])
-        if len(alike) == seat_count(spec, key):
-            alike.clear()
+        group = indexes.setdefault(key, [])
+        group.append(index)
+        firsts.append(group[0])
+        if len(group) == seat_count(spec, key):
+            group.clear()
     return firsts
 
 
 def missing_seats(spec: EventSpec, categories: Iterable[str]) -> list[str]:
-    """The categories of the seats that would complete all groups."""
+    """The ticket types of the seats that would complete all groups."""
     return [key for key, count in Counter(categories).items() for _ in range(-count % seat_count(spec, key))]

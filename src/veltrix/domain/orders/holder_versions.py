@@ -15,7 +15,7 @@ from veltrix.domain import limits
 
 @dataclass(frozen=True, slots=True)
 class HolderSkip:
-    """Version `after` directly followed `before`. If that is 0, `after` is the first version."""
+    """A gap in holder versions: `after` directly followed `before`, or is the first if `before` is 0."""
 
     before: int
     after: int
@@ -25,7 +25,11 @@ HolderSkips = tuple[HolderSkip, ...] | UnsetType
 
 
 def floor_after_restore(created_ms: int, restored_ms: int) -> int:
-    """It grows with time, so that a second restore of a backup also skips the versions after the first."""
+    """Return the lowest holder version to issue after a restore.
+
+    It grows with time, so that a second restore of the same backup also skips the versions issued after the
+    first.
+    """
     age_s = max(0, restored_ms - created_ms) // 1000
     return min(limits.RESTORE_HOLDER_FLOOR_MIN + age_s, limits.RESTORE_HOLDER_FLOOR_MAX)
 
@@ -37,19 +41,19 @@ def next_holder(holder: int, skips: HolderSkips, floor: int) -> tuple[int, Holde
 
 
 def version_before(holder: int, skips: HolderSkips) -> int:
-    """0 for the first version."""
+    """Return the previous holder version, or 0 for the first."""
     if skips is UNSET:
         return holder - 1
     return next((skip.before for skip in skips if skip.after == holder), holder - 1)
 
 
 def version_after(holder: int, skips: HolderSkips) -> int:
-    """Only for a version that has been replaced."""
+    """Return the version that replaced `holder`, which must not be the current one."""
     return next((skip.after for skip in skips or () if skip.before == holder), holder + 1)
 
 
 def earlier_versions(holder: int, skips: HolderSkips) -> list[int]:
-    """The newest first."""
+    """Return all versions before `holder`, newest first."""
     versions = []
     while (holder := version_before(holder, skips)) > 0:
         versions.append(holder)

@@ -33,8 +33,11 @@ class Arrangement(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Arranged:
-    """A seat's arrangement. `covered_minor` is the price that it replaced, which counts when the seat changes
-    its category. `settled_minor` of it needs no refund elsewhere: it is a fee, or was marked as refunded."""
+    """A ticket's payment arrangement.
+
+    `covered_minor` is the price that it replaced, which is credited when the ticket changes type.
+    `settled_minor` is the part of that which is a fee or was marked as refunded.
+    """
 
     kind: Arrangement
     covered_minor: int = 0
@@ -85,7 +88,7 @@ class Money:
 
 @dataclass(frozen=True, slots=True)
 class PromisedRefund:
-    """What was promised when somebody registered: until then, so much of the price comes back."""
+    """A refund promised at purchase: `percent` of the price for a cancellation before `until_ms`."""
 
     until_ms: int
     percent: int
@@ -93,7 +96,7 @@ class PromisedRefund:
 
 @dataclass(frozen=True, slots=True)
 class MovedTerms:
-    """The fields of an order's `Payment` that go along to another date."""
+    """The fields of an order's `Payment` that are kept when it is rebooked to another date."""
 
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
@@ -102,7 +105,7 @@ class MovedTerms:
 
 @dataclass(frozen=True, slots=True)
 class MovedDiscount:
-    """The fields of a `Seat` that explain its price, and go along to another date."""
+    """The fields of a `Ticket` that explain its price and are kept when it is rebooked to another date."""
 
     code: str | UnsetType = UNSET
     group_price: GroupPrice | UnsetType = UNSET
@@ -111,10 +114,12 @@ class MovedDiscount:
 
 @dataclass(frozen=True, slots=True)
 class OpenedPayment:
-    """An online payment that somebody may still complete, and its amount. With `closing_until_ms`, the hold's
-    time is over: its places stay held only until the provider has closed it, and at most until then.
-    `not_for` are the seats that had been transferred when it began. `payer` is set if a previous holder began
-    it; rules 10 and earlier set `of_giver` instead."""
+    """An online payment that has been started and may still complete.
+
+    `closing_until_ms` is set once the hold has expired: the seats stay held until the provider closes the
+    payment, and at most until then. `not_for` lists the tickets that were already transferred when it
+    started. `payer` is set if a previous holder started it; rules 10 and earlier set `of_giver` instead.
+    """
 
     id: str
     amount_minor: int
@@ -128,12 +133,14 @@ class OpenedPayment:
 class Payment:
     """How a registration is paid, and on which terms. The money itself is in its `Account`.
 
-    `paid_minor` is the sum of that money. `questions` are unmatched payments that may be for it. `overdue`:
-    its seats are still held after their deadline. `opened` is a checkout. `promised` are the refund terms at
-    the purchase, the earliest first. `practice`: no money moved, and the tickets open no door. `bought_ms`
-    is the log time of the purchase, if the ticket was transferred since. `lead_ms`: refund deadlines are so
-    much earlier, because they count from a course's start or from a former occurrence. Only rules 6 to 10
-    write `money` and `returned`.
+    - `paid_minor` is the sum of that money.
+    - `questions` lists unmatched payments that may be for the registration.
+    - `overdue` means that its seats are still held after their deadline.
+    - `promised` holds the refund terms at the purchase, earliest first.
+    - `practice` marks test mode: no money moved, and the tickets cannot be checked in.
+    - `bought_ms` is the log time of the purchase, if the ticket was transferred since.
+    - `lead_ms` moves refund deadlines earlier, to count from a course's start or a former occurrence.
+    - `money` and `returned` are written only by rules 6 to 10.
     """
 
     method: PaymentMethod
@@ -150,7 +157,7 @@ class Payment:
     refunded_days: tuple[str, ...] | UnsetType = UNSET
     """The cancelled days whose share was taken off its prices, in that order."""
     announced_minor: int | UnsetType = UNSET
-    """What the mails about these days said that a provider will refund. Sending it needs no other mail."""
+    """The provider refund already announced in the mails about these days, which needs no further mail."""
     bought_days: tuple[str, ...] | UnsetType = UNSET
     """The event's days that were still to come at the purchase. They share the price."""
     suspicious: bool | UnsetType = UNSET
@@ -163,7 +170,9 @@ class Payment:
     """Those of `refunded_days` that were only taken off the price of a later ticket, without a notice."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
-        """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however
-        the organizer recorded it."""
-        ordered_so = self.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
-        return source is MoneySource.TRANSFER or ordered_so
+        """Whether money from this source is refunded by bank transfer.
+
+        For orders placed with that method, this includes all money that did not come through a provider.
+        """
+        ordered_by_transfer = self.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
+        return source is MoneySource.TRANSFER or ordered_by_transfer

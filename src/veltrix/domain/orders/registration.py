@@ -1,4 +1,7 @@
-"""A registration for one or more seats, which are decided together.
+"""A registration for one or more tickets, which are decided together.
+
+Stored fields keep older names: `seats` holds tickets and add-ons, `category` a ticket type, `spot` a
+reserved seat, and `card` a pass.
 
 `Registration` and `Ticket` are values: only the code that creates one assigns to its fields. The dataclasses
 are not frozen, because that would make creating them three times slower, and every command creates some.
@@ -65,7 +68,7 @@ class RegistrationStatus(StrEnum):
 
 
 SEATED = frozenset({RegistrationStatus.HELD, RegistrationStatus.CONFIRMED})
-SHOWN = tuple(each for each in RegistrationStatus if each is not RegistrationStatus.DELETED)
+SHOWN = tuple(status for status in RegistrationStatus if status is not RegistrationStatus.DELETED)
 UNDECIDED = frozenset({RegistrationStatus.APPLIED, RegistrationStatus.ENTERED})
 """Active, but without seats, charges or a position on the waitlist."""
 ACTIVE = SEATED | UNDECIDED | {RegistrationStatus.WAITLISTED}
@@ -119,9 +122,9 @@ class AddOnStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class AddOn:
-    """Marks a seat as an add-on to a ticket of the same registration, such as a workshop or a dinner.
+    """Marks an item as an add-on to a ticket of the same registration, such as a workshop or a dinner.
 
-    `ticket` is the number of the ticket's seat. `arrival` is the arrival number of the request, which
+    `ticket` is the number of that ticket. `arrival` is the arrival number of the request, which
     determines the place in line. `until_ms` is the log time at which a held one is released. `missed_ms` is
     as in `Payment`.
     """
@@ -148,19 +151,18 @@ class Visits:
 
 @dataclass(slots=True)
 class Ticket:
-    """One seat: a ticket, or an add-on to one. `number` is unique in the event; `holder` rises with each
-    transfer.
+    """A ticket, or an add-on to one. `number` is unique in the event; `holder` rises with each transfer.
 
-    `box` is set when the attendee has their own data: they were registered with their own address, or only
-    this seat was transferred. `person` is the keyed hash of that address. `code` is the access code that
-    opened this seat or reduced its price; a ticket with its add-ons is one use of it. `passed_on`: the seat
-    was given to somebody who has a registration of their own. `checked_in_ms` is the first check-in, and
-    `visits` has one entry for each check-in list that the ticket was checked in on. `kept_minor` is set once
-    it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. Before,
-    `promised_minor` goes back in any case: it was promised when the seat was cancelled. `claimed`:
-    it was not given to its attendee by somebody else, although `holder` has risen. `renewed`: the holder
-    versions that replaced only its code, and not its link. `paid_by` are the parts of payments that paid for
-    it, the oldest first, also if they went back since; they are not known from before rules version 10.
+    - `box` is set if the attendee was registered with their own address, or received only this ticket.
+    - `person` is the keyed hash of that address.
+    - `code` is the access code that unlocked or discounted it. A ticket with its add-ons is one use.
+    - `passed_on` means that it was transferred to a registration of its own.
+    - `checked_in_ms` is the first check-in, and `visits` has an entry for each check-in list used.
+    - `kept_minor` is the cancellation fee, once decided. The rest of the price is refunded.
+    - `promised_minor` is the refund guaranteed at cancellation while the fee is undecided.
+    - `claimed` means that `holder` has risen without a transfer to somebody else.
+    - `renewed` lists the holder versions that replaced only the ticket code, not the link.
+    - `paid_by` lists the payment parts that paid for it, oldest first, even if refunded (since rules 10).
     """
 
     number: int
@@ -182,7 +184,7 @@ class Ticket:
     renewed: tuple[int, ...] | UnsetType = UNSET
     paid_by: tuple[Money, ...] | UnsetType = UNSET
     downgrade_fee_minor: int | UnsetType = UNSET
-    """What is retained of the difference after a change to a cheaper category."""
+    """What is retained of the difference after a change to a cheaper ticket type."""
     downgrade_minor: int | UnsetType = UNSET
     """The part of that difference which the organizer has yet to decide about."""
     ended_before_transfer: bool | UnsetType = UNSET
@@ -196,11 +198,11 @@ class Ticket:
     slot: str | UnsetType = UNSET
     """The key of its time slot."""
     invoiced_as: str | UnsetType = UNSET
-    """Its category before swaps that changed neither price nor tax, and so need no new invoice."""
+    """The ticket type before swaps that changed neither price nor tax, and so need no new invoice."""
     spot: str | UnsetType = UNSET
-    """Its key in the seating plan. A ticket that has ended keeps the key: see `Registration.spot_of`."""
+    """The key of the reserved seat. An ended ticket keeps the key: see `Registration.seat_of`."""
     wished_spot: str | UnsetType = UNSET
-    """The spot that it asked for, if it got another one."""
+    """The requested seat, if another one was assigned."""
     list_minor: int | UnsetType = UNSET
     """The price for all days when the ticket was ordered, if late joiners pay less."""
     late_join: LateJoin | UnsetType = UNSET
@@ -210,7 +212,7 @@ class Ticket:
     part_of: int | UnsetType = UNSET
     """For the further people of a group ticket, the number of its first seat."""
     donation: bool | UnsetType = UNSET
-    """Its category admits nobody."""
+    """Set if the ticket type is a donation and admits nobody."""
 
     @property
     def admits(self) -> bool:
@@ -227,7 +229,7 @@ class Ticket:
 
     @property
     def is_paid_elsewhere(self) -> bool:
-        """Also if a later change of its category cost more here."""
+        """Whether the ticket was paid elsewhere, even if a later upgrade was charged here."""
         return self.arranged is not UNSET and self.arranged.kind is Arrangement.PAID_ELSEWHERE
 
     @property
@@ -240,7 +242,7 @@ class Ticket:
         return (self.kept_minor or 0) + (self.downgrade_fee_minor or 0)
 
     def is_checked_in(self, day: Day | None) -> bool:
-        """On this day; for an event without days, at all."""
+        """Whether the ticket was checked in on this day, or at all if `day` is None."""
         if day is None:
             return self.checked_in_ms is not None
         return any(visits.list_key == day.key for visits in self.visits or ())
@@ -268,7 +270,7 @@ class Ticket:
 
     @property
     def held_until_ms(self) -> int | None:
-        """Until when it is held as an add-on that is not paid yet; None if it is not."""
+        """The hold deadline of an unpaid add-on, or None if this is not one."""
         if not self.active or self.addon is UNSET or self.addon.until_ms is UNSET:
             return None
         return self.addon.until_ms
@@ -280,23 +282,26 @@ class Ticket:
 
 
 OTHER_DATES: Final = 2**32
-"""Invoices for several dates number the seats of the second one from here on, those of the third from twice
-that. No seat has such a number: ticket codes hold four bytes of it."""
+"""The offset added to ticket numbers for each further date on an invoice for several dates.
+
+Real ticket numbers are smaller, because ticket codes store them in four bytes.
+"""
 
 OTHER_DATES_BEFORE_9: Final = 1_000
-"""The same before rules version 9. Events with more tickets have such numbers too."""
+"""The offset before rules version 9. It overlaps with real ticket numbers of large events."""
 
 
 @dataclass(frozen=True, slots=True)
 class InvoiceLine:
-    """The same thing for some seats: `title` as people saw it, and what each costs with the tax in it.
+    """An invoice line for identical tickets, with their displayed `title` and unit price including tax.
 
-    `tax_bp` is the tax rate in hundredths of a percent. `worth_minor` is what somebody gets for it, where the
-    rest is a donation. `kept`: the seat was given back, and this part of its price was not; if it is
-    `undecided`, it may still go back. On an invoice for several occurrences, `day` is that of the line, and
-    seats of the other ones have numbers from `OTHER_DATES` on. A seat keeps its number when it is transferred
-    or rebooked. `event` is set on lines of other registrations, and `downgrade` on a `kept` fee for a change
-    to a cheaper ticket, both since rules 11.
+    - `seats` holds ticket numbers, which survive transfers and rebookings. See also `OTHER_DATES`.
+    - `tax_bp` is the tax rate in hundredths of a percent.
+    - `worth_minor` is the value received, if the rest of the price is a donation.
+    - `kept` marks a cancellation fee, which may still be refunded if it is `undecided`.
+    - `day` is the line's date on an invoice for several occurrences.
+    - `event` is set on lines of other registrations (since rules 11).
+    - `downgrade` marks a fee for a change to a cheaper ticket (since rules 11).
     """
 
     title: str
@@ -353,7 +358,7 @@ class Invoice:
 
     @property
     def is_practice(self) -> bool:
-        """Whether it only shows how the invoice of a practice order would look. It is never stored."""
+        """Whether this is a sample invoice for a test-mode order. Samples are never stored."""
         return not self.number
 
     @property
@@ -367,16 +372,17 @@ class Invoice:
         return f"{self.full_prefix}{self.number:04}"
 
     def total_minor(self) -> int:
-        """The sum with all taxes. That of a cancellation is positive, too."""
+        """Return the total including tax, which is positive for credit notes too."""
         return sum(line.price_minor * len(line.seats) for line in self.lines)
 
 
 @dataclass(frozen=True, slots=True)
 class InvoiceWish:
-    """Somebody asked for an invoice when they registered. `prefix`, `language` and `box` are those of the
-    invoice, which is written as soon as there is something to pay for. A `receipt` waits until it is paid.
-    `together`: it is for several dates, and is written when all are confirmed; or for a date that is taken
-    instead of another, and is written when the money has gone along."""
+    """A request for an invoice, made at registration. The invoice is issued once something is charged.
+
+    A `receipt` is issued only after payment. `together` defers the invoice until all dates of a booking are
+    confirmed, or until the money of a rebooked order has moved.
+    """
 
     prefix: str
     language: str
@@ -387,8 +393,7 @@ class InvoiceWish:
 
 @dataclass(frozen=True, slots=True)
 class PassUse:
-    """A visit that a card was used for. `id` is that of its `PassVisit`, and `event` the date, which
-    begins at `starts_ms`."""
+    """A used visit of a pass. `id` identifies its `PassVisit`; `event` is the occurrence visited."""
 
     id: str
     event: str
@@ -413,9 +418,11 @@ class Pass:
 
 @dataclass(frozen=True, slots=True)
 class PassVisit:
-    """A date was booked with a card, which is the registration `card`. `spent`: the visit does not come back,
-    because the ticket was given back too late. A transferred ticket has it too, so it does not prove that the
-    holder of the ticket holds the pass."""
+    """Marks a registration as booked with a pass. `card` is the id of the pass's registration.
+
+    `spent` means that a late cancellation forfeited the visit. A transferred ticket keeps this mark, so it
+    does not prove that the ticket's holder holds the pass.
+    """
 
     id: str
     card: str
@@ -445,7 +452,7 @@ class Registration:
     `hold_deadline_ms` is log time. A confirmed registration has a deadline while add-ons are held: when the
     first of them is released. `invoices` has all documents about it, the oldest first. `invoice_wish` is
     there until the first of them is written. `booking` is the same for all dates that were booked together.
-    `card` is set once something became of its cards, and `visit` if it was booked with one. `holder` rises
+    `card` is set once its passes change, and `visit` if it was booked with one. `holder` rises
     with each transfer; `corrected` are its versions that only gave the same person another address, since
     rules version 9. Since then, a ticket that was passed on from a date of a booking is `from_booking`.
     """
@@ -475,7 +482,10 @@ class Registration:
     corrected: tuple[int, ...] | UnsetType = UNSET
     from_booking: str | UnsetType = UNSET
     account: Account | UnsetType = UNSET
-    """Unset if it is free, or rules 10 or earlier changed it last. Read it through `domain/statement.py`."""
+    """The account, to be read through `domain/statement.py`.
+
+    It is unset if the order is free or was last changed by rules 10 or earlier.
+    """
     former_holders: tuple[FormerHolder, ...] | UnsetType = UNSET
     holder_skips: HolderSkips = UNSET
     invitation: int | UnsetType = UNSET
@@ -517,18 +527,20 @@ class Registration:
 
     def invoices_under(self, key_id: str) -> list[Invoice]:
         """The invoices whose names and addresses are encrypted with this key."""
-        found, present = [], ""
+        invoices, current_key_id = [], ""
         for invoice in self.invoices or ():
-            present = present if invoice.box is UNSET else invoice.box.key_id
-            if present == key_id:
-                found.append(invoice)
-        return found
+            current_key_id = current_key_id if invoice.box is UNSET else invoice.box.key_id
+            if current_key_id == key_id:
+                invoices.append(invoice)
+        return invoices
 
     def kept_until(self, invoice: Invoice, years: int) -> str:
         """The last day on which an invoice is kept: the end of a year, counted from the last document under
         its key."""
-        keys = (each.box.key_id for each in self.invoices or () if each.box is not UNSET)
-        *_, last = next((some for some in map(self.invoices_under, keys) if invoice in some), [invoice])
+        keys = (document.box.key_id for document in self.invoices or () if document.box is not UNSET)
+        *_, last = next(
+            (documents for documents in map(self.invoices_under, keys) if invoice in documents), [invoice]
+        )
         return f"{int(last.date[:4]) + years}-12-31"
 
     def is_theirs(self, holder: int) -> bool:
@@ -541,7 +553,7 @@ class Registration:
         return not self.is_theirs(1)
 
     def set_seats(self, tickets: tuple[Ticket, ...]) -> None:
-        """Replace the seats. If it is confirmed, its deadline follows from the add-ons that are held."""
+        """Replace the tickets, and derive a confirmed registration's deadline from its held add-ons."""
         self.seats = tickets
         if self.status is not RegistrationStatus.CONFIRMED:
             return
@@ -577,20 +589,22 @@ class Registration:
         return any(ticket.active and ticket.is_paid_elsewhere for ticket in self.seats)
 
     def active_seats(self) -> list[Ticket]:
-        """The seats that were not cancelled individually."""
+        """Return the tickets and add-ons that were not cancelled individually."""
         return [ticket for ticket in self.seats if ticket.active]
 
     def tickets(self) -> list[Ticket]:
-        """The active seats that are not add-ons."""
+        """Return the active tickets, without add-ons."""
         return [ticket for ticket in self.seats if ticket.active and ticket.addon is UNSET]
 
     def group_of(self, ticket: Ticket) -> list[Ticket]:
-        """All seats of this seat's group ticket, beginning with the priced one. Any other seat is alone."""
+        """Return all members of this group ticket, the priced one first, or just the ticket if it has no
+        group.
+        """
         first = ticket.part_of or ticket.number
         return [other for other in self.seats if first in (other.number, other.part_of)]
 
     def returned_with(self, ticket: Ticket) -> list[Ticket]:
-        """The seat's group, and the group's active add-ons."""
+        """Return the ticket's group and the group's active add-ons."""
         group = self.group_of(ticket)
         numbers = {ticket.number for ticket in group}
         return group + [
@@ -606,11 +620,11 @@ class Registration:
         return tuple(ticket.kind for ticket in self.tickets())
 
     def spot_of(self, ticket: Ticket) -> str | None:
-        """The spot that one of its seats occupies."""
+        """Return the reserved seat that the ticket occupies, if any."""
         return ticket.spot if ticket.spot is not UNSET and ticket.active and self.status in SEATED else None
 
     def spots(self) -> dict[int, str]:
-        """The spots that it occupies, by the number of the ticket."""
+        """Return the occupied reserved seats, by ticket number."""
         return {ticket.number: seat for ticket in self.seats if (seat := self.spot_of(ticket))}
 
     def mailed_tickets(self) -> list[Ticket]:
@@ -622,17 +636,17 @@ class Registration:
         ]
 
     def place_of(self, ticket: int) -> int:
-        """Which of its tickets this is, from 1. Cancelled ones keep their place, and add-ons have none."""
+        """Return the ticket's position in the order, from 1. Cancelled tickets count, and add-ons do not."""
         return [ticket.number for ticket in self.seats if ticket.addon is UNSET].index(ticket) + 1
 
     def categories_of(self, ticket: int) -> list[str]:
-        """The categories of an active ticket and its add-ons. Empty for a donation, which has no attendee."""
+        """Return the types of an active ticket and its add-ons. A donation has no attendee and gives none."""
         return [
-            seat.category
-            for seat in self.seats
-            if seat.active
-            and not seat.donation
-            and (seat.number == ticket if seat.addon is UNSET else seat.addon.ticket == ticket)
+            item.category
+            for item in self.seats
+            if item.active
+            and not item.donation
+            and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
         ]
 
     def checked_in(self) -> bool:
@@ -640,12 +654,12 @@ class Registration:
         return any(ticket.checked_in_ms is not None for ticket in self.seats if ticket.active)
 
     def admitted_to(self, ticket: int) -> list[str]:
-        """The categories in which a ticket and its add-ons have a place."""
+        """Return the types of a ticket and its add-ons, except for cancelled and waiting ones."""
         return [
-            seat.category
-            for seat in self.seats
-            if seat.has_place
-            and (seat.number == ticket if seat.addon is UNSET else seat.addon.ticket == ticket)
+            item.category
+            for item in self.seats
+            if item.has_place
+            and (item.number == ticket if item.addon is UNSET else item.addon.ticket == ticket)
         ]
 
     def waits(self) -> bool:
@@ -659,7 +673,7 @@ class Registration:
 
     @property
     def is_practice(self) -> bool:
-        """Whether somebody only practised to buy these tickets."""
+        """Whether the order was placed in test mode."""
         return self.payment is not UNSET and self.payment.practice is True
 
     @property
@@ -673,7 +687,7 @@ class Registration:
         return self.is_practice or (self.is_test and not self.invoices)
 
     def total_minor(self) -> int:
-        """The prices of the seats that it has, and the fees for those that it had."""
+        """Return the sum of the prices of current tickets and of all cancellation fees."""
         seated = self.status in SEATED
         return sum(
             ticket.fee_minor
@@ -686,7 +700,7 @@ class Registration:
         return self.entry is not UNSET and self.entry.listed
 
     def has_price(self) -> bool:
-        """Whether any of its seats costs something, or did."""
+        """Whether any ticket has a price, including cancelled tickets."""
         for ticket in self.seats:  # noqa: SIM110 - `any` takes three times as long, and every fact asks
             if ticket.price_minor:
                 return True
@@ -697,7 +711,7 @@ class Registration:
         return sum(ticket.fee_minor for ticket in self.seats)
 
     def spendable_minor(self) -> int:
-        """The money that pays for its seats and fees, or could. Expired seats count anybody's money."""
+        """Return the money available for tickets and fees. If expired, that includes other payers' money."""
         if self.account is UNSET:
             return 0 if self.payment is UNSET else self.payment.paid_minor
         spendable_minor = self.account.spendable_minor()
@@ -707,8 +721,10 @@ class Registration:
         return spendable_minor
 
     def payment_states(self) -> tuple[PaymentState, ...]:
-        """Empty if there was nothing to pay, or if the event had no payment terms. Money can be due while a
-        refund is owed to a previous holder, or is being sent."""
+        """Return all payment states that apply: none if the order is free or has no payment terms.
+
+        Money can be due while a refund is owed to a previous holder, or is being sent.
+        """
         if self.payment is UNSET:
             return ()
         if self.account is UNSET:

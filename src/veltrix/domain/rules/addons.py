@@ -1,4 +1,7 @@
-"""Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat."""
+"""Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat.
+
+Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`.
+"""
 
 from __future__ import annotations
 
@@ -77,14 +80,17 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
 def _new_addon(
     context: Context, registration: Registration, ticket: Ticket, key: str, code: AccessCode | None
 ) -> Ticket:
-    """The seat of a new add-on. If the ticket had this add-on before, its seat number is reused, so that a
-    registration cannot grow without bound. A seat that bears a cancellation fee is not reused."""
+    """Create an add-on.
+
+    If the ticket had the same add-on before, its number is reused unless it bears a cancellation fee, so that
+    a registration cannot grow without bound.
+    """
     ticket_type = context.event.spec.category(key)
-    assert ticket_type is not None, "an unknown category is refused"
+    assert ticket_type is not None, "an unknown ticket type is refused"
     reusable = (
-        seat.number
-        for seat in registration.seats
-        if is_addon_to(seat, ticket.number) and seat.category == key and not (seat.active or seat.fee_minor)
+        item.number
+        for item in registration.seats
+        if is_addon_to(item, ticket.number) and item.category == key and not (item.active or item.fee_minor)
     )
     addon = Ticket(
         next(reusable, context.event_state.next_seat),
@@ -105,7 +111,7 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
         take_seats(free, event.need_of(ticket_kinds(body)))
     for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
         ticket_type = event.event.spec.category(chosen.category)
-        assert ticket_type is not None, "an unknown category is refused"
+        assert ticket_type is not None, "an unknown ticket type is refused"
         addon = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
         addon.slot = ordered_slot(body, number - event.next_seat)
         _decide_addon(context, addon, tickets[chosen.seat].number, free)
@@ -115,8 +121,10 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
 def redecide_addons(
     context: Context, tickets: Sequence[Ticket], free: dict[str, int] | None
 ) -> Iterator[Ticket]:
-    """The seats of a registration that took none so far, with the add-ons that it can have now. `free` is
-    what its tickets leave; None if they wait."""
+    """Yield the tickets of a registration that has no seats yet, with each add-on's status decided again.
+
+    `free` holds the seats left after its tickets, or is None if they are waitlisted.
+    """
     for ticket in tickets:
         if not ticket.active or ticket.addon is UNSET:
             yield ticket
@@ -150,7 +158,7 @@ def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> 
 
 
 def combination_refusal(context: Context, body: Register) -> Decided | None:
-    """Why the tickets and add-ons of a new registration do not go together."""
+    """Return a refusal if the tickets and add-ons of a new registration cannot be combined."""
     if body.addons is UNSET and context.event_state.always_offers(body.categories):
         return None
     for key in body.categories:
@@ -191,18 +199,18 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
 
 
 def move_conflict(
-    context: Context, registration: Registration, ticket: Ticket, seat: Ticket, kind: str
+    context: Context, registration: Registration, ticket: Ticket, item: Ticket, kind: str
 ) -> str | None:
-    """Why `seat`, which is `ticket` or one of its add-ons, cannot become a seat of this kind."""
+    """Return why `item`, which is `ticket` or one of its add-ons, cannot change to this kind, or None."""
     spec, (key, _) = context.event.spec, split_seat_kind(kind)
     addons = addon_seats(registration, ticket.number)
-    if seat.addon is not UNSET:
-        other_addons = [addon.kind for addon in addons if addon is not seat]
+    if item.addon is not UNSET:
+        other_addons = [addon.kind for addon in addons if addon is not item]
         return addon_conflict(context, ticket.category, other_addons, kind)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
     if (
-        len({ticket_type.admits for ticket_type in map(spec.category, (key, seat.category)) if ticket_type})
+        len({ticket_type.admits for ticket_type in map(spec.category, (key, item.category)) if ticket_type})
         > 1
     ):
         return f"{key!r} is for another number of people than the ticket"

@@ -1,4 +1,4 @@
-"""Checks whether a person may register or choose a category, before free seats are considered.
+"""Checks whether a person may register or choose a ticket type, before free seats are considered.
 
 Each `…_refusal` function returns the first reason to refuse, or None. `policies.py` says who is exempt.
 """
@@ -28,7 +28,7 @@ from veltrix.domain.waitlist_promotion import could_ever_fit
 
 
 def closed_refusal(context: Context) -> Decided | None:
-    """Why the event accepts no registrations now."""
+    """Refuse if the event accepts no registrations now."""
     event = context.event
     if event.status is not EventStatus.OPEN:
         return finished_refusal(event) or refused(Refusal.NOT_OPEN, f"the event is {event.status}")
@@ -43,7 +43,7 @@ def closed_refusal(context: Context) -> Decided | None:
 
 
 def code_refusal(context: Context, body: Register) -> Decided | None:
-    """Why the access code is invalid or missing."""
+    """Refuse if the access code is invalid or missing."""
     spec = context.event.spec
     if not (spec.access_codes or spec.code_batches or context.event_state.locked):
         return None
@@ -53,7 +53,7 @@ def code_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _event_code_refusal(context: Context, body: Register) -> Decided | None:
-    """For events in which any code locks the whole event. A registration is one use."""
+    """Check the access code where codes lock the whole event. A registration is one use."""
     spec = context.event.spec
     if not spec.access_codes or not context.enforces(Policy.ACCESS_CODE):
         return None
@@ -70,32 +70,39 @@ def _event_code_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _category_code_refusal(context: Context, body: Register) -> Decided | None:
-    """For events in which a code locks only its categories. A ticket with its add-ons is one use."""
+    """Check the access code where codes lock only their ticket types.
+
+    A ticket with its add-ons is one use.
+    """
     event = context.event_state
     locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
     if body.access_code is None and not locked:
         return None
     tickets = list(code_uses(event.event.spec, choices_of(body)).values())
-    needing = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
+    locked_tickets = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
     if body.access_code is None:
-        return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
+        return (
+            refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
+            if locked_tickets
+            else None
+        )
     code = find_code(event.event.spec, body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if code.valid is not None and not code.valid.contains(context.now_ms):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-    if not all(code.unlocks(keys) for keys in needing):
+    if not all(code.unlocks(keys) for keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     if code.uses is None or not any(code.opens((key,)) for keys in tickets for key in keys):
         return None
     uses_left = max(0, code.uses - times_used(event.code_uses, code.hash))
-    if uses_left < max(1, len(needing)):
+    if uses_left < max(1, len(locked_tickets)):
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {uses_left} tickets")
     return None
 
 
 def invitation_refusal(context: Context, body: Register) -> Decided | None:
-    """Why an invitation is missing, or cannot be accepted."""
+    """Refuse if a required invitation is missing or already used."""
     if body.invitation is UNSET:
         if context.event.spec.invited_only and context.enforces(Policy.INVITATION):
             return refused(Refusal.NOT_INVITED, "registration needs an invitation")
@@ -117,7 +124,7 @@ def ticket_code_at(spec: EventSpec, ticket: Ticket, now_ms: int) -> AccessCode |
 
 
 def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | None:
-    """Why a party that gets no seats cannot wait for them."""
+    """Refuse if a party that gets no seats cannot join the waitlist."""
     event, waitlist = context.event_state, context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
         return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
@@ -143,7 +150,7 @@ def form_refusal(context: Context, version: int) -> Decided | None:
 
 
 def party_refusal(context: Context, body: Register) -> Decided | None:
-    """Why the categories are not on sale, or the number of tickets is not allowed."""
+    """Refuse if a ticket type is not on sale or the number of tickets is not allowed."""
     if (
         body.addons is UNSET
         and body.invitation is UNSET
@@ -160,22 +167,24 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    most = (
+    max_tickets = (
         spec.seats_per_registration
         if context.enforces(Policy.TICKET_LIMITS)
         else limits.SEATS_PER_REGISTRATION_MAX
     )
     if body.invitation is not UNSET:
-        most = min(most, 1 + body.invitation.companions)
-    if not 1 <= len(body.categories) <= most:
-        return refused(Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {most} are allowed")
+        max_tickets = min(max_tickets, 1 + body.invitation.companions)
+    if not 1 <= len(body.categories) <= max_tickets:
+        return refused(
+            Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {max_tickets} are allowed"
+        )
     if missing := missing_seats(spec, body.categories):
         return refused(Refusal.PARTY_TOO_LARGE, f"a group of category {missing[0]!r} is incomplete")
     return None
 
 
 def category_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
-    """Why an existing ticket with this access code cannot get a seat of the category."""
+    """Refuse if an existing order with this access code cannot get the ticket type."""
     ticket_type = context.event.spec.category(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
@@ -194,7 +203,7 @@ def category_refusal(context: Context, key: str, code: AccessCode | None) -> Dec
 def is_on_sale(
     context: Context, ticket_type: TicketType, channel: SalesChannel = SalesChannel.CHECKOUT
 ) -> bool:
-    """`policies.is_offered` by the partition's rules version."""
+    """Whether the channel sells the ticket type now, under the partition's rules version."""
     event, now_ms = context.event_state, context.now_ms
     if context.has(Fix.ONE_ADMISSION):
         is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
@@ -205,7 +214,7 @@ def is_on_sale(
 
 
 def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: SalesChannel) -> bool:
-    """Whether the seat's days or its slot rule out that it gains a place."""
+    """Whether the ticket can no longer get a seat because its days or slot are over or cancelled."""
     until_ms = context.event_state.lapses.seat_until_ms(order, ticket, channel)
     return until_ms <= context.now_ms and context.has(Fix.ONE_ADMISSION)
 
@@ -221,7 +230,7 @@ def states_prices(context: Context, body: Register) -> bool:
 
 
 def price_refusal(context: Context, body: Register) -> Decided | None:
-    """Why a price that the buyer chose is not accepted. The minimum does not apply to organizers."""
+    """Refuse if a price that the buyer chose is not allowed. The minimum does not apply to organizers."""
     if body.arrangement is not UNSET and context.enforces(Policy.LIST_PRICE):
         return refused(Refusal.PRICE_REFUSED, "only the organizer makes an arrangement")
     if body.prices is UNSET:
@@ -253,7 +262,9 @@ def payment_method_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _may_transfer_late(context: Context, body: Register) -> bool:
-    """The calendar binds neither the organizer nor an order that is rebooked."""
+    """Whether a bank transfer that may arrive late is allowed, as it is for organizers and rebooked
+    orders.
+    """
     spec = context.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
     is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET
@@ -276,7 +287,10 @@ def offered_methods(context: Context) -> list[PaymentMethod]:
 
 
 def applicants_method(context: Context) -> PaymentMethod | None:
-    """How an applicant pays, who is not asked. Whoever owes a bank transfer can pay online instead."""
+    """Return the payment method for applicants, who do not choose one.
+
+    Bank transfer is preferred, because they can then still pay online.
+    """
     methods = offered_methods(context)
     return PaymentMethod.TRANSFER if PaymentMethod.TRANSFER in methods else next(iter(methods), None)
 
@@ -292,7 +306,7 @@ def bank_transfers_ended(context: Context) -> bool:
 def person_limit_refusal(
     context: Context, person: str, tickets: int, replaced: Sequence[Registration] = ()
 ) -> Decided | None:
-    """Why the person cannot get so many more tickets, if their `replaced` registrations end."""
+    """Refuse if the added tickets exceed the person's limits, not counting `replaced` registrations."""
     spec = context.event.spec
     if not (spec.limits_people and context.enforces(Policy.TICKET_LIMITS)):
         return None
@@ -313,42 +327,45 @@ def second_application_refusal(context: Context, person: str) -> Decided | None:
     return None
 
 
-def mailbox_refusal(context: Context, mailbox: str, more: int) -> Decided | None:
-    """Why the mailbox cannot get so many more unpaid tickets (`money/unpaid.py`)."""
+def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> Decided | None:
+    """Refuse if the added tickets exceed the mailbox's allowance of unpaid tickets (`money/unpaid.py`)."""
     spec, unpaid = context.event.spec, context.event_state.unpaid[mailbox]
-    if spec.unpaid_limit is None or more <= 0:
+    if spec.unpaid_limit is None or added_tickets <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
-    if unpaid + more <= allowance:
+    if unpaid + added_tickets <= allowance:
         return None
     return refused(Refusal.MAILBOX_UNPAID, f"this mailbox has {unpaid} unpaid seats; {allowance} are allowed")
 
 
 def allowance_in(detail: str) -> int:
-    """The allowance that the detail of a `mailbox_refusal` names. The event's may have changed since."""
+    """Parse the allowance from the detail of a `mailbox_refusal`.
+
+    The event's setting may have changed since.
+    """
     return int(detail.removesuffix(" are allowed").rpartition(" ")[2])
 
 
 def network_refusal(
-    context: Context, origin: Origin, more: int, *, provisional: bool = False
+    context: Context, origin: Origin, added_tickets: int, *, provisional: bool = False
 ) -> Decided | None:
-    """The same for an order's network."""
+    """Refuse if the added tickets exceed the network's allowance of unpaid tickets."""
     spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
     if (
         spec.unpaid_limit is None
         or origin.verified
-        or more <= 0
-        or unpaid + more <= spec.seats_per_registration
+        or added_tickets <= 0
+        or unpaid + added_tickets <= spec.seats_per_registration
     ):
         return None
-    if unpaid + more <= network_allowance(spec, spec.unpaid_limit, provisional=provisional):
+    if unpaid + added_tickets <= network_allowance(spec, spec.unpaid_limit, provisional=provisional):
         return None
     return refused(Refusal.NETWORK_UNPAID, f"this network has {unpaid} unpaid seats")
 
 
-def exceeds_network_share(context: Context, origin: Origin, more: int) -> bool:
-    """Whether so many more unpaid tickets are beyond the network's share. Its only order never is."""
+def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) -> bool:
+    """Whether the added unpaid tickets exceed the network's share. A network's only order never does."""
     spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
-    if spec.unpaid_limit is None or origin.verified or more <= 0 or not unpaid:
+    if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False
-    return unpaid + more > network_share(spec, spec.unpaid_limit)
+    return unpaid + added_tickets > network_share(spec, spec.unpaid_limit)

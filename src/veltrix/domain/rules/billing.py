@@ -1,4 +1,4 @@
-"""The documents of an order, and the lines that its charges make.
+"""Finds the invoices and credit notes of an order, and turns its charges into invoice lines.
 
 All documents of an order are stored with one of its registrations, the billing registration.
 """
@@ -52,8 +52,11 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 def charged_to(
     order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
 ) -> Charged:
-    """What an order is charged in one registration. Its holder's free seats are listed too, unless an
-    arrangement has replaced their price. Only a sample has what test money pays for."""
+    """Return what an order is charged in one registration.
+
+    The holder's free tickets are listed too, unless an arrangement replaced their price. Charges paid with
+    test money appear only if `as_sample` is true.
+    """
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
     account = account if as_sample else account.booked()
     charges = [charge for charge in account.charges if charge.order == order]
@@ -71,18 +74,18 @@ def charged_to(
         for ticket in registration.seats
         if ticket.downgrade_fee_minor and is_charged(registration, ticket)
     }
-    seats: dict[InvoiceLine, list[int]] = {}
+    numbers_by_line: dict[InvoiceLine, list[int]] = {}
     swapped = {ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as}
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):
             if charge.pot is Pot.PRICE and not is_cancelled:
                 invoiced = replace(line, category=swapped[charge.seat]) if charge.seat in swapped else line
-                seats.setdefault(invoiced, []).append(charge.seat)
+                numbers_by_line.setdefault(invoiced, []).append(charge.seat)
             else:
                 is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded
                 retained = replace(_retained(line, charge.pot), downgrade=is_downgrade or UNSET)
-                seats.setdefault(retained, []).append(charge.seat)
-    lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in seats.items())
+                numbers_by_line.setdefault(retained, []).append(charge.seat)
+    lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
     claims = {(charge.seat, charge.pot) for charge in charges}
     paying = [funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in claims]
     return Charged(lines, sum(funds.amount_minor for funds in paying))
@@ -101,7 +104,10 @@ def refunded_charges_minor(order: str, registration: Registration) -> int:
 
 
 def _settled_account(event: Event, registration: Registration) -> Account:
-    """The account as the next decision would find it: an event's cancellation reaches accounts one by one."""
+    """Return the account in its settled state.
+
+    After an event is cancelled, the stored account may lag behind.
+    """
     if registration.account is not UNSET and event.status is not EventStatus.CANCELLED:
         return registration.account
     draft = copy(registration)
@@ -111,15 +117,17 @@ def _settled_account(event: Event, registration: Registration) -> Account:
 
 
 def _retained(line: InvoiceLine, pot: Pot) -> InvoiceLine:
-    """The line for money that pays no seat any more. A donor gets nothing for it."""
+    """Turn a line into one for retained money that no longer pays for a ticket, and so has no value
+    received.
+    """
     worth_minor = 0 if line.worth_minor else line.worth_minor
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 
 
 def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[InvoiceLine]:
-    """The lines of a charge, without seats: one, or one for each part with a tax rate of its own.
+    """Return the lines of a charge, one for each part with its own tax rate, without ticket numbers.
 
-    They have the category's present rates, so that an organizer can correct a wrong one.
+    The lines use the ticket type's current rates, so that an organizer can correct a wrong rate.
     """
     key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.category(charge.category)
     if ticket_type is None:

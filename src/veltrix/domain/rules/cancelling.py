@@ -41,7 +41,7 @@ from veltrix.domain.slots.schedule import has_begun_slot
 def cancel(context: Context, body: Cancel) -> Decided:
     """Cancel the registration, a ticket with its add-ons, or one add-on.
 
-    Cancelling the last ticket cancels the registration. If seats remain, what was paid may now cover them.
+    Cancelling the last ticket cancels the registration. If tickets remain, what was paid may now cover them.
     """
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
@@ -63,10 +63,10 @@ def cancel(context: Context, body: Cancel) -> Decided:
     numbers = {ticket.number for ticket in tickets}
     after = next_version(context, registration)
     if all(ticket.number in numbers for ticket in registration.tickets()):
-        kind, seat_number = FactKind.REGISTRATION_CANCELLED, None
+        kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     else:
-        kind, seat_number = FactKind.REGISTRATION_SEAT_CANCELLED, tickets[0].number
+        kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, tickets[0].number
         after.seats = tuple(
             replace(ticket, active=False) if ticket.number in numbers else ticket
             for ticket in registration.seats
@@ -89,12 +89,12 @@ def cancel(context: Context, body: Cancel) -> Decided:
         reason = ENTRY_WITHDRAWN
         if context.event.draw is None:  # a fixed list never changes
             after.entry = after.entry and replace(after.entry, listed=False)
-    fact = context.fact(kind, after, seat=seat_number, reason=reason)
+    fact = context.fact(kind, after, seat=ticket_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
 
 
 def _mark_suspicious(after: Registration) -> None:
-    """So that the order's page can say why it was cancelled."""
+    """Mark the order as suspicious, so that its page can say why it was cancelled."""
     if after.status is RegistrationStatus.CANCELLED and after.payment is not UNSET:
         after.payment = replace(after.payment, suspicious=True)
 
@@ -102,7 +102,7 @@ def _mark_suspicious(after: Registration) -> None:
 def _requested_seats(
     context: Context, registration: Registration, number: int | None
 ) -> list[Ticket] | Decided:
-    """The seat with this number, its group and their add-ons; without a number, all active seats."""
+    """Return the ticket with this number, its group and their add-ons, or all active tickets for None."""
     if number is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
@@ -118,21 +118,21 @@ def _requested_seats(
 def _cancellable_by_registrant(
     context: Context, registration: Registration, tickets: list[Ticket], number: int | None
 ) -> list[Ticket] | Decided:
-    """Those of the requested seats that a registrant may cancel, or a refusal.
+    """Return the requested tickets that a registrant may cancel, or a refusal.
 
-    Anybody may leave a waitlist or give up a hold. The contact cannot cancel tickets that were transferred.
-    A pass can only be withdrawn from, because its visits count.
+    Anybody may leave a waitlist or give up a hold. The contact cannot cancel transferred tickets. A pass can
+    only be ended by a legal withdrawal, which charges its used visits.
     """
     spec = context.event.spec
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
-    has_confirmed_seat = is_confirmed and any(
+    has_confirmed_ticket = is_confirmed and any(
         ticket.has_place and ticket.held_until_ms is None for ticket in tickets
     )
-    if has_confirmed_seat and not may_return(spec, registration, context.now_ms):
+    if has_confirmed_ticket and not may_return(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
     if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
-    if has_confirmed_seat and has_begun_slot(spec, tickets, context.now_ms):
+    if has_confirmed_ticket and has_begun_slot(spec, tickets, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun")
     if context.envelope.seat is None:
         transferred = _transferred_seats(registration)
@@ -147,17 +147,17 @@ def _cancellable_by_registrant(
 def _transferred_seats(registration: Registration) -> set[int]:
     """The numbers of the tickets that were transferred but stayed in the party, with groups and add-ons."""
     return {
-        seat.number
+        item.number
         for ticket in registration.tickets()
         if ticket.person is not UNSET and ticket.is_transferred
-        for seat in registration.returned_with(ticket)
+        for item in registration.returned_with(ticket)
     }
 
 
 def _apply_refund_terms(
     context: Context, before: Registration, after: Registration, numbers: set[int], *, by_buyer: bool
 ) -> None:
-    """Apply the refund terms to the cancelled seats.
+    """Apply the refund terms to the cancelled tickets.
 
     A registrant pays the fee of the terms, and loses the visit of a pass by cancelling late. If the organizer
     cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
@@ -176,9 +176,9 @@ def _apply_refund_terms(
 
 
 def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:
-    """Let the confirmed seats bear this occurrence's share of the fee for a course, instead of their own."""
+    """Replace the fees of the confirmed tickets with this occurrence's share of the course's fee."""
     charged = with_fee(before, fee_minor, decides=context.by_registrant)
     after.seats = tuple(
-        ticket if charged_seat is original else charged_seat
-        for original, charged_seat, ticket in zip(before.seats, charged, after.seats, strict=True)
+        ticket if charged_ticket is original else charged_ticket
+        for original, charged_ticket, ticket in zip(before.seats, charged, after.seats, strict=True)
     )

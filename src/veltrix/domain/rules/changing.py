@@ -1,4 +1,7 @@
-"""Rules for changing an active registration: move a seat, add a ticket, change the answers."""
+"""Rules for changing an active registration: move a ticket, add a ticket, change the answers.
+
+In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -47,9 +50,9 @@ from veltrix.domain.waitlist_promotion import can_seat, hold_s, seated_addon
 
 
 def move(context: Context, body: Move) -> Decided:
-    """Move a ticket or an add-on to another slot, or to another category at that category's price.
+    """Move a ticket or an add-on to another slot, or to another ticket type at that type's price.
 
-    It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new category.
+    It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new type.
     A group ticket moves as a whole.
     """
     registration = find_active_registration(context, body.registration)
@@ -80,9 +83,9 @@ def move(context: Context, body: Move) -> Decided:
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
-        origin, more = after.origin, unpaid_tickets(after) - counted
-        if refusal := mailbox_refusal(context, origin.mailbox, more) or network_refusal(
-            context, origin, more
+        origin, added_unpaid = after.origin, unpaid_tickets(after) - counted
+        if refusal := mailbox_refusal(context, origin.mailbox, added_unpaid) or network_refusal(
+            context, origin, added_unpaid
         ):
             return refusal
     grant_paid_addons(context, after)
@@ -93,30 +96,33 @@ def move(context: Context, body: Move) -> Decided:
 def _move_seat(
     context: Context, registration: Registration, number: int, body: Move, taken: Counter[str]
 ) -> Ticket | Decided:
-    """One seat after the move. `taken` counts what the command's seats need in addition, by pool."""
-    seat = active_seat(registration, number)
-    if seat is None:
+    """Validate the move of one ticket or add-on and return it moved, or a refusal.
+
+    `taken` accumulates the additional seats that the command needs in each pool.
+    """
+    item = active_seat(registration, number)
+    if item is None:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
-    if context.by_registrant and seat.checked_in_ms is not None:
+    if context.by_registrant and item.checked_in_ms is not None:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    ticket = seat if seat.addon is UNSET else active_seat(registration, seat.addon.ticket)
+    ticket = item if item.addon is UNSET else active_seat(registration, item.addon.ticket)
     assert ticket is not None, "add-ons are cancelled with their ticket"
     code = ticket_code(context, registration, ticket)
-    key = body.category if body.seat in (number, seat.part_of) else seat.category
-    is_swap = body.slot is not UNSET and key == seat.category
+    key = body.category if body.seat in (number, item.part_of) else item.category
+    is_swap = body.slot is not UNSET and key == item.category
     if not is_swap and (refusal := category_refusal(context, key, code)):
         return refusal
-    kind = _kind_after_move(context, seat, key, body.slot)
+    kind = _kind_after_move(context, item, key, body.slot)
     if isinstance(kind, Decided):
         return kind
-    if kind == seat.kind:
-        return seat
-    if conflict := move_conflict(context, registration, ticket, seat, kind):
+    if kind == item.kind:
+        return item
+    if conflict := move_conflict(context, registration, ticket, item, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     is_limited = context.by_registrant and not is_swap
     if is_limited and "" in context.event_state.locked and code is not None and not code.opens((key,)):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
-    moved = _moved_seat(context, registration, seat, kind, code, taken)
+    moved = _moved_seat(context, registration, item, kind, code, taken)
     if (
         is_limited
         and isinstance(moved, Ticket)
@@ -127,7 +133,10 @@ def _move_seat(
 
 
 def _kind_after_move(context: Context, ticket: Ticket, key: str, wanted: str | UnsetType) -> str | Decided:
-    """A seat keeps its slot if it can. Only the organizer takes a seat out of a slot that has begun."""
+    """Return the `Ticket.kind` after the move, keeping the slot if possible, or a refusal.
+
+    Only the organizer can move a ticket out of a slot that has begun.
+    """
     old = find_slot(context.event.spec, ticket.slot)
     if wanted in (UNSET, ticket.slot) and (key == ticket.category or (old and key in old.row.categories)):
         return seat_kind(key, ticket.slot)
@@ -150,13 +159,16 @@ def _is_even_swap(ticket: Ticket, moved: Ticket, source: TicketType, target: Tic
 
 
 def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
-    """An application needs approval instead, and an entry on a draw's list a mailbox of its own."""
+    """Whether the order is an application or a listed draw entry, which are limited in other ways."""
     entry = registration.entry
     return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
 def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
-    """An approval for the event covers all its tickets, except those with an approval of their own."""
+    """Return why only the organizer may make this move, or None.
+
+    An approval covers all ticket types except those that need their own approval.
+    """
     spec = context.event.spec
     if registration.visit is not UNSET or cards_of(spec, registration):
         return "a card is for one kind of ticket"
@@ -174,7 +186,7 @@ def _moved_seat(
     code: AccessCode | None,
     taken: Counter[str],
 ) -> Ticket | Decided:
-    """The seat in its new category or slot, or why it cannot move there."""
+    """Return the ticket with its new type or slot and its new price, or a refusal."""
     event, spec, (key, slot) = context.event_state, context.event.spec, split_seat_kind(kind)
     source, target = spec.category(ticket.category), spec.category(key)
     assert source is not None, "a published event keeps its categories"
@@ -251,7 +263,7 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
 
 
 def party_size(registration: Registration) -> int:
-    """Its tickets, including those that were transferred to others."""
+    """Count the registration's tickets, including those that were transferred to others."""
     return sum(
         ticket.addon is UNSET and (ticket.active or ticket.passed_on is not UNSET)
         for ticket in registration.seats

@@ -19,9 +19,11 @@ from veltrix.domain.slots.schedule import admissions, ticket_schedule
 
 
 def check_in(context: Context, body: CheckIn) -> Decided:
-    """Check in a ticket as often as its list allows, or undo a check-in. Without a list, once.
+    """Check in a ticket, or undo a check-in.
 
-    If the event has days, a scan without a list is one on the list of the day that is on or next.
+    A ticket is admitted as often as its list allows, or else once.
+
+    If the event has days, a scan that names no list uses the list of the current or next day.
     """
     scanned = _scanned_ticket(context, body)
     if isinstance(scanned, Decided):
@@ -77,12 +79,12 @@ def _recorded(
 
 
 def _why_not_on_list(context: Context, registration: Registration, ticket: Ticket, key: str) -> str:
-    """On a wrong day, the explanation ends with the ticket's own days."""
+    """Explain why the list does not admit the ticket, naming the ticket's days if the day is wrong."""
     spec, explanation = context.event.spec, f"the ticket is not valid for {key!r}"
     if not context.has(Fix.DAY_TICKETS) or spec.day(key) is None:
         return explanation
-    own = {entry.day for entry in ticket_schedule(spec, registration, ticket)}
-    days = [day.key for day in spec.scheduled_days() if day.key in own]
+    ticket_days = {entry.day for entry in ticket_schedule(spec, registration, ticket)}
+    days = [day.key for day in spec.scheduled_days() if day.key in ticket_days]
     return f"{explanation}; its days are {days}" if days and key not in days else explanation
 
 

@@ -1,4 +1,4 @@
-"""The arguments of every step."""
+"""The context that every rule receives with its command, and helpers that build a rule's result."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
 def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:
-    """Map the deadline of a held registration, and that of each held add-on."""
+    """Apply `new_deadline_ms` to the deadline of a held registration and of each held add-on."""
     if after.status is RegistrationStatus.HELD and after.hold_deadline_ms is not None:
         after.hold_number += 1
         after.hold_deadline_ms = new_deadline_ms(after.hold_deadline_ms)
@@ -58,8 +58,11 @@ def addon_held_until(ticket: Ticket, until_ms: int) -> Ticket:
 
 
 def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
-    """End a new hold with the last day or slot of its seats. A hold that begins after that time is meant to:
-    an organizer has made it, or a payment is being decided."""
+    """Shorten a new hold to the end of its tickets' last day or slot.
+
+    A hold that begins after that time is left unchanged, because an organizer created it or a payment is
+    being decided.
+    """
     before = event.registrations.get(after.id)
     is_new = before is None or before.hold_number != after.hold_number
     if is_new and after.status is RegistrationStatus.HELD:
@@ -109,7 +112,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
 
 
 def forget_missed_deadlines(after: Registration) -> None:
-    """For a hold that gets a new deadline, which its buyer is told."""
+    """Clear the missed deadlines of a hold whose buyer is given a new deadline."""
     if after.payment is not UNSET:
         after.payment = replace(after.payment, missed_ms=UNSET)
     after.seats = tuple(
@@ -136,7 +139,7 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 
 
 def _nearly_paid_addons(registration: Registration) -> set[int]:
-    """The seat numbers of the held add-ons that are nearly paid."""
+    """The numbers of the held add-ons that are nearly paid."""
     spare_minor = registration.spendable_minor() - firm_total_minor(registration)
     numbers: set[int] = set()
     for ticket in registration.seats:

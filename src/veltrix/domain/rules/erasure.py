@@ -18,7 +18,9 @@ from veltrix.domain.rules.lookup import find_registration, next_version
 
 
 def erase_person(context: Context, body: ErasePerson) -> Decided:
-    """Also withdraws their applications and entries without seats, because nobody could use the seats."""
+    """Record a person's erasure and cancel their applications and waiting draw entries, which nobody could
+    use.
+    """
     event = context.event
     facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
     for entry in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
@@ -30,7 +32,10 @@ def erase_person(context: Context, body: ErasePerson) -> Decided:
 
 
 def _entries_without_seats(context: Context, person: str) -> list[str]:
-    """All of them are loaded while the event is open or closed."""
+    """Return the ids of a person's waiting draw entries.
+
+    All are in memory while the event is open or closed.
+    """
     event = context.event
     if event.spec.draw is None or event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return []
@@ -45,7 +50,7 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
-    """Replace the personal data of a registration in any status, of a seat's holder, or of a former one."""
+    """Replace the personal data of a registration in any status, of a ticket's holder, or of a former one."""
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration

@@ -121,7 +121,10 @@ def _has_only_ticked(event: Event, version: int) -> bool:
 
 
 def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
-    """The announcement of the new time replaces the reminders that would be due at once."""
+    """Return the event marked as rescheduled.
+
+    Its announcement replaces reminders that would be due at once.
+    """
     revalidated_ms = now_ms + 1 if choices.revalidates else event.moves.revalidated_ms
     moves = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
     if event.status is EventStatus.ENDED:
@@ -132,11 +135,12 @@ def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
 
 
 def spanned(context: Context, spec: EventSpec) -> EventSpec:
+    """Return the specification extended to the end of its last slot, if the rules version does that."""
     return spanning(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
 def _is_withdrawn(context: Context, changed: TicketType) -> bool:
-    """Whether this change or an earlier one has cut the category's sale short."""
+    """Whether this change or an earlier one has cut the ticket type's sale short."""
     stored = context.event.spec.category(changed.key)
     closes_ms = changed.window.closes_ms if changed.window else None
     if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
@@ -146,7 +150,7 @@ def _is_withdrawn(context: Context, changed: TicketType) -> bool:
 
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
-    """A draw keeps the version of the protocol with which it began."""
+    """Set the draw's protocol options. An existing draw keeps those with which it began."""
     if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
         return spec
     draw = replace(
@@ -160,7 +164,7 @@ def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) 
 
 
 def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
-    """Cancelled days limit nothing. But pools are fixed during a draw, and once the event is finished."""
+    """Lift the capacity limits of cancelled days, except during a draw or once the event is finished."""
     event = context.event
     is_drawing = event.draw_phase(context.now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
     if not context.has(Fix.DAY_TICKETS) or is_drawing or finished_refusal(event):
@@ -183,7 +187,7 @@ def _announced(
     )
     event = context.event
     moves = event.moves
-    if context.has(Fix.RESCHEDULING):  # hours that only grow with the slots are news to nobody
+    if context.has(Fix.RESCHEDULING):  # an extension caused by slots is not announced
         moves = replace(moves, previous=previous_times(event, spec))
         spec = spanning(with_earlier_start(event.spec, spec))
         changes = event.changes if spec == event.spec and note is UNSET else changes
@@ -270,10 +274,10 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
 
 
 def remind(context: Context, body: Remind) -> Decided:
-    """Send all reminders that are due as one; none once the event has begun.
+    """Send all due reminders as one, unless the event has begun.
 
-    With days, it is about the next one. If only those of days that have begun are due, the fact names no day
-    and notifies nobody: it only makes way for the later reminders.
+    If the event has days, the reminder is for the next day. If the due reminders are all for days that have
+    begun, the fact names no day and notifies nobody; it only marks them as handled.
     """
     event, now_ms = context.event, context.now_ms
     spec, due_ms = event.spec, event.remind_ms()
@@ -319,7 +323,9 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
 def with_changed_day(
     spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
 ) -> EventSpec | Fault:
-    """The specification after the command, or what forbids it. It is the same if that is done already."""
+    """Return the specification after the command, unchanged if already applied, or the fault that forbids
+    it.
+    """
     day = spec.day(body.day)
     if day is None:
         return Fault("day", "no_choice")
@@ -360,7 +366,7 @@ def _cancelled(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
 
 
 def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
-    """As after any change of the start, buyers can cancel for a full refund. An open offer is not cut."""
+    """Offer buyers a full refund because the start has changed. An existing offer is never shortened."""
     until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
     if until_ms <= now_ms:
         return spec

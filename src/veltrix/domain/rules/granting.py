@@ -1,4 +1,5 @@
-"""The one step that admits and prices a stored order when it gains or regains its places.
+"""Admits and prices a stored order when it gains or regains its seats. A ticket has lapsed if its days or
+its slot are over or cancelled.
 
 `readmit` decides what the order still gets, and at which price. Approvals, draws, promotions and late
 payments differ only in their row of `policies.OVERRIDES`. The functions change `after`, a new version.
@@ -36,7 +37,7 @@ from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
 def readmit(
     context: Context, after: Registration, channel: SalesChannel, duplicate: Decided | None = None
 ) -> Decided | None:
-    """Drop the order's lapsed seats and price the others, or say why the order gets no place.
+    """Drop the order's lapsed tickets and price the others, or return a refusal.
 
     `after` has an active status. An order that was inactive must also get back its code, its invitation and
     its person's allowance. `duplicate` is the refusal if the person has applied or entered again meanwhile.
@@ -68,7 +69,7 @@ def readmit(
 
 
 def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
-    """Cancel the lapsed seats, and give the others the channel's price. False if no ticket remains."""
+    """Cancel lapsed tickets and give the others the channel's price. Return whether any ticket remains."""
     if event.lapses.are_possible:
         lapsed = [
             ticket.number
@@ -84,7 +85,7 @@ def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, chan
 
 
 def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
-    """Cancel these seats with their add-ons. Cancelling all tickets cancels the order."""
+    """Cancel these tickets with their add-ons. Cancelling all tickets cancels the order."""
     prices = {
         ticket.number: ticket.price_minor
         for ticket in after.active_seats()
@@ -109,7 +110,7 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
 
 
 def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
-    """The waitlist's next facts. Lapsed seats leave it first, so that they block nobody."""
+    """The waitlist's next facts. Lapsed tickets leave it first, so that they block nobody."""
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]
@@ -123,16 +124,18 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
 
 
 def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact:
-    """Cancel the whole order, or else its first lapsed seat: a fact and its mail name one seat."""
+    """Cancel a fully lapsed order, or else its first lapsed ticket, because a fact can name only one
+    ticket.
+    """
     lapsed = {number for number, until_ms in event.lapses.waiting_seats(order).items() if until_ms <= now_ms}
-    kind, seat = FactKind.REGISTRATION_CANCELLED, None
+    kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
     if any(ticket.number not in lapsed for ticket in order.tickets()):
-        kind, seat = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
-        lapsed = {other.number for other in order.seats if seat in (other.number, other.part_of)}
+        kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
+        lapsed = {other.number for other in order.seats if ticket_number in (other.number, other.part_of)}
     after = order.following(now_ms)
     _cancel_without_fee(after, lapsed)
     reason = called_off_reason(event.event.spec, order, lapsed) or LAPSED
-    return Fact(kind, order.event, event.event.organizer, after, seat=seat, reason=reason)
+    return Fact(kind, order.event, event.event.organizer, after, seat=ticket_number, reason=reason)
 
 
 def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
@@ -172,7 +175,9 @@ def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
 
 
 def _in_later_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
-    """Tickets whose price step has run out take the seats of the next one, and keep their price."""
+    """Return the tickets, with those of a sold-out price step moved to the next step at an unchanged
+    price.
+    """
     spec, tickets = context.event.spec, registration.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     keys = seats_across_steps(

@@ -91,8 +91,8 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
         return _not_held(registration)
     if origin is UNSET or not needs_mail_code(registration):
         return accepted()
-    more = 0 if mailbox == origin.mailbox else unpaid_tickets(registration)
-    if refusal := mailbox_refusal(context, mailbox, more):
+    added_unpaid = 0 if mailbox == origin.mailbox else unpaid_tickets(registration)
+    if refusal := mailbox_refusal(context, mailbox, added_unpaid):
         return refusal
     after = next_version(context, registration)
     after.origin = Origin(origin.network, mailbox, verified=True)
@@ -131,7 +131,9 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
 
 
 def release_hold(context: Context, body: ReleaseHold) -> Decided:
-    """An overdue hold that the organizer releases expires, so that late money can still get free seats."""
+    """Release a hold. If the organizer releases an overdue hold, it is marked as expired instead of
+    cancelled, so that a late payment can still reinstate it.
+    """
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -237,7 +239,7 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
     usual_s = hold_s(context.event_state, registration)
 
     def corrected_ms(deadline_ms: int) -> int:
-        if usual_s is not None and deadline_ms == context.event.spec.ends_ms():  # that had cut it short
+        if usual_s is not None and deadline_ms == context.event.spec.ends_ms():  # capped by the end
             deadline_ms = max(deadline_ms, registration.changed_ms + usual_s * 1000)
         shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
         return hold_end_ms(context.event_state, max(context.now_ms, deadline_ms - shift_ms))

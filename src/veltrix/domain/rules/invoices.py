@@ -1,8 +1,8 @@
 """Rules for issuing the invoice of an order and for keeping it correct.
 
-The buyer asks for the first invoice, when registering or later. While all its seats are in the billing
+The buyer asks for the first invoice, when registering or later. While all its tickets are in the billing
 registration, every fact that changes the order's charges also issues a credit note, and usually a new
-invoice. An invoice with seats of other registrations is corrected only by a command
+invoice. An invoice with tickets of other registrations is corrected only by a command
 (`invoices/reconciler.py`), because other processes may decide those.
 """
 
@@ -99,7 +99,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
 
 
 def _wish_for_practice(context: Context, registration: Registration, body: IssueInvoice) -> Decided:
-    """Practice takes no number. Only the recipient is stored, as if they had asked when registering."""
+    """Store only the invoice's recipient, because test mode must not use up invoice numbers."""
     is_first_order = body.order == order_of_holder(registration, 1)
     if registration.invoice_wish is not UNSET or not is_first_order:
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
@@ -161,14 +161,14 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
 
 
 def is_billable(registration: Registration) -> bool:
-    """Whether its seats must be paid. An online payment that is never completed needs no invoice."""
+    """Whether its tickets must be paid. An online payment that is never completed needs no invoice."""
     if registration.status is RegistrationStatus.HELD and registration.payment is not UNSET:
         return registration.payment.method is PaymentMethod.TRANSFER
     return registration.status is RegistrationStatus.CONFIRMED
 
 
 def _issue_wished(event: EventState, after: Registration, now_ms: int) -> None:
-    """Issue the invoice that the buyer asked for when registering, if all their seats are here."""
+    """Issue the invoice that the buyer asked for when registering, if all their tickets are here."""
     wish, order = after.invoice_wish, wished_order(after)
     if wish is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
@@ -184,14 +184,14 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
     spec, order, date = event.event.spec, draft.order, _local_date(event.event.spec, now_ms)
     _credit(event, after, draft, date)
     earlier = invoices_of(after, order)
-    own = charged_to(order, event.event, after, draft.language)
+    charged = charged_to(order, event.event, after, draft.language)
     lines, starts, ends = _with_service_days(
-        own.lines, draft.others.lines, service_time(spec, after), earlier
+        charged.lines, draft.others.lines, service_time(spec, after), earlier
     )
     if not lines or len(earlier) >= limits.INVOICES_MAX:
         return
     credited = earlier[-1] if earlier and earlier[-1].cancels else None
-    paid_minor = own.paid_minor + draft.others.paid_minor
+    paid_minor = charged.paid_minor + draft.others.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
         due_ms = after.pay_by_ms or draft.others_due_ms or _due_ms(spec, after, now_ms)
@@ -254,7 +254,7 @@ def _range(event: EventState) -> str | UnsetType:
 
 
 def _inherited_box(after: Registration, previous: Invoice) -> EncryptedPayload | UnsetType:
-    """The box for the document that follows `previous`: needed only if another order's is between them."""
+    """Return the encrypted payload for the document after `previous`, or `UNSET` if it directly follows."""
     return UNSET if previous is (after.invoices or ())[-1] else box_of(after, previous)
 
 
@@ -300,7 +300,7 @@ def _with_service_days(
 
 
 def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
-    """When an invoice for seats that are not held is due. None if it is paid at the door."""
+    """When an invoice for tickets that are not held is due. None if it is paid at the door."""
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()

@@ -1,4 +1,4 @@
-"""Finds the registration and the seats that a command is about, and checks that its sender has access."""
+"""Finds the registration and the tickets that a command is about, and checks that its sender has access."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def find_for_bookkeeping(context: Context, registration_id: str, detail: str) ->
 
 
 def find_for_payment(context: Context, registration_id: str) -> Registration | Decided:
-    """Like `find_for_bookkeeping`, but a deleted registration has no money."""
+    """Like `find_for_bookkeeping`, but treat a deleted registration as unknown."""
     registration = context.event_state.registrations.get(registration_id)
     if registration is not None and registration.status is RegistrationStatus.DELETED:
         return unknown_registration(registration_id)
@@ -85,26 +85,26 @@ def active_seat(registration: Registration, number: int) -> Ticket | None:
 
 def addon_seats(registration: Registration, ticket: int) -> list[Ticket]:
     """The active add-ons of the ticket with this number."""
-    return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
+    return [item for item in registration.seats if item.active and is_addon_to(item, ticket)]
 
 
-def is_addon_to(seat: Ticket, ticket: int) -> bool:
-    return seat.addon is not UNSET and seat.addon.ticket == ticket
+def is_addon_to(item: Ticket, ticket: int) -> bool:
+    return item.addon is not UNSET and item.addon.ticket == ticket
 
 
-def link_covers(context: Context, seat: Ticket) -> bool:
-    """Whether the sender may change the seat. A ticket's link covers only that ticket and its add-ons."""
-    ticket = context.envelope.seat
-    return ticket is None or seat.number == ticket or is_addon_to(seat, ticket)
+def link_covers(context: Context, item: Ticket) -> bool:
+    """Whether the sender may change the item. A ticket's link covers only that ticket and its add-ons."""
+    linked_number = context.envelope.seat
+    return linked_number is None or item.number == linked_number or is_addon_to(item, linked_number)
 
 
 def seats_with(registration: Registration, changed: Ticket) -> tuple[Ticket, ...]:
-    """The registration's seats, with `changed` instead of the seat of the same number."""
+    """Return the registration's tickets, with `changed` replacing the ticket of the same number."""
     return tuple(changed if ticket.number == changed.number else ticket for ticket in registration.seats)
 
 
 def payment_of(registration: Registration) -> Payment:
-    """The registration's payment. One that had nothing to pay at first pays by bank transfer."""
+    """Return the registration's payment terms, defaulting to bank transfer if it has none."""
     return Payment(PaymentMethod.TRANSFER) if registration.payment is UNSET else registration.payment
 
 

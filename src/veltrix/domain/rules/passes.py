@@ -1,4 +1,4 @@
-"""Rules for passes (`Pass` in stored data): tickets for several visits to the occurrences of a series.
+"""Rules for passes (`card` in stored data): tickets for several visits to the occurrences of a series.
 
 The event that sells a pass counts its visits, because only one process may decide about the last one. A visit
 is taken here first, and then a seat at the occurrence. If there is no seat, the visit is returned.

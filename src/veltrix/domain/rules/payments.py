@@ -46,7 +46,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money that arrived, and confirm what it pays for.
 
     What exceeds the amount due pays for tickets that were transferred from this registration, and the rest is
-    owed. Real money makes a practice registration a real one.
+    owed. Real money makes a test-mode registration a real one.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
@@ -95,8 +95,11 @@ def _received(context: Context, body: RecordPayment, registration: Registration)
 
 
 def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
-    """Whoever began the checkout, or stands at the door, or has the reference. Other money is the buyer's who
-    is asked for it, or if nothing is due, whose payment it most likely repeats."""
+    """Return the order that a payment comes from.
+
+    That is the order that began the checkout, the current holder's at the door, or the order named by the
+    reference. Otherwise it is the first order with money due, or else the latest payer's.
+    """
     books, checkout = bookkeeper_of(registration), payment_of(registration).opened
     if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
         return checkout.payer or books.order
@@ -154,8 +157,11 @@ def _forward(
 
 
 def reverse_payment(context: Context, body: ReversePayment) -> Decided:
-    """Take back money that was recorded by mistake: of the named payment, else first of the one with the
-    reference, else of the newest."""
+    """Reverse money that was recorded by mistake.
+
+    Unless the command names a payment, the payment with the same reference is reversed first, and then the
+    newest.
+    """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration

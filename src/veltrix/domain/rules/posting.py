@@ -1,4 +1,4 @@
-"""Completes each fact about a registration: its spots, account, rows of the journal, and invoice."""
+"""Completes each fact about a registration with its reserved seats, account, journal rows and invoice."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ _MINUTE_MS: Final = 60_000
 
 
 def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
-    """Free registrations have no account, and those for practice have no rows."""
+    """Complete a fact before it is applied.
+
+    Free orders get no account, and test-mode orders no journal rows.
+    """
     after = fact.registration
     if after is None:
         return
@@ -37,7 +40,7 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
         if fact.reason != SPOTS_CHANGED:
             assign_spots(event, before, after)
     elif before is not None and before.status is RegistrationStatus.EXPIRED:
-        assign_spots(event, before, after)  # it may name spots of a plan that was removed
+        assign_spots(event, before, after)  # it may name seats of a plan that was removed
     if before is not None:
         open_account(spec, before, after)
     settle(event.event, after)

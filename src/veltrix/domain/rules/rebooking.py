@@ -1,8 +1,8 @@
-"""Rules for moving a registration to another occurrence, which another process may decide.
+"""Rules for moving a registration to another occurrence of a series, which another process may decide.
 
-A job first holds seats there. `LeaveOccurrence` then ends the old seats and hands over their prices and money
-in one decision, and `JoinOccurrence` puts both on the new seats. Fees, decisions and refunds stay behind, in
-the same order.
+A job first holds seats there. `LeaveOccurrence` then ends the old tickets and hands over their prices and
+money in one decision, and `JoinOccurrence` applies both to the new tickets. Fees and refunds stay with the
+old registration, which remains part of the same order.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from veltrix.domain.waitlist_promotion import hold_s
 
 
 def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
-    """Cancel the registration without a fee, and hand over the money of its seats.
+    """Cancel the registration without a fee, and hand over the money of its tickets.
 
     The registration of a cancelled event keeps its status.
     """
@@ -55,7 +55,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
 
 
 def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
-    """End these seats of a registration's new version, and take their prices and money out of its account."""
+    """End these tickets in `after`, and remove their prices and money from its account."""
     settle(event, after)
     books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
     if event.status is EventStatus.CANCELLED:
@@ -72,11 +72,12 @@ def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequenc
     return books.rebooked
 
 
-def _revive_prices(event: Event, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
-    """Charge the seats of a cancelled occurrence again, and let all that was paid for them pay them, unless
-    it is being refunded."""
+def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers: Collection[int]) -> None:
+    """Charge the tickets of a cancelled occurrence again and reapply their money, unless it is being
+    refunded.
+    """
     for ticket in after.seats:
-        if ticket.number not in seats or not ticket.has_place or after.status not in SEATED:
+        if ticket.number not in numbers or not ticket.has_place or after.status not in SEATED:
             continue
         ticket_type = event.spec.category(ticket.category)
         books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
@@ -102,7 +103,7 @@ def _prices(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
 
 
 def _undo_decision(books: Bookkeeper, ticket: Ticket) -> None:
-    """Turn the seat's fee and its owed money back into its price."""
+    """Turn the ticket's fee and its owed money back into its price."""
     room_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
         if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
@@ -114,7 +115,7 @@ def _undo_decision(books: Bookkeeper, ticket: Ticket) -> None:
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
-    """Give the seats their former prices, terms and money, whatever has become of the registration.
+    """Give the tickets their former prices, terms and money, whatever has become of the registration.
 
     That ends the job's hold: the registration is confirmed, or is held like any other until it is paid.
     """

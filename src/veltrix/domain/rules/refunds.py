@@ -67,10 +67,11 @@ from veltrix.domain.state import EventState
 
 
 def decide_refund(context: Context, body: ReturnMoney) -> Decided:
-    """Waive the fee for cancelled or expired seats, unless one has been set; of a cancelled event, for all.
+    """Decide what is refunded, without moving money.
 
-    With `keep`, retain what was not promised instead. With `percent`, reduce the price of seats that stay
-    valid, or owe that part of it if the event is cancelled. No money moves here.
+    By default, waive the undecided fees of cancelled or expired tickets, or of all tickets if the event is
+    cancelled. With `keep`, retain what was not promised instead. With `percent`, reduce the price of tickets
+    that stay valid, or owe that percentage if the event is cancelled.
     """
     detail = "only the organizer decides what goes back"
     registration = find_for_bookkeeping(context, body.registration, detail)
@@ -160,7 +161,7 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
 
 
 def pending_day_refunds(event: EventState, command: Command) -> Sequence[RefundDay]:
-    """What the jobs of cancelled days have yet to send for the registration that this command is about."""
+    """Return the `RefundDay` commands that are still pending for the registration of this command."""
     if isinstance(command, RefundDay):
         return ()
     registration = event.registrations.get(getattr(command, "registration", ""))
@@ -243,7 +244,10 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
 
 
 def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
-    """Whether the mail about a cancelled day has told the holder of all of this refund. That counts once."""
+    """Deduct a refund from the amount that mails about cancelled days announced.
+
+    Return whether it is covered.
+    """
     payment = after.payment
     if payment is UNSET or not payment.announced_minor or refund.source is not MoneySource.PROVIDER:
         return False
@@ -327,10 +331,11 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
 
 
 def record_dispute(context: Context, body: RecordDispute) -> Decided:
-    """Until a dispute is lost, only money that would be refunded is offset, so tickets stay paid. Afterwards
-    its fees are waived, and its prices are due again until the organizer decides.
+    """Record the state of a chargeback.
 
-    A price that returns to a course that was cancelled midway awaits a decision too: days have taken place.
+    Until the dispute is lost, only money that would be refunded anyway is offset, so tickets stay paid.
+    Afterwards the fees that it paid are waived, and the prices are due again until the organizer decides.
+    Money that returns to a course cancelled midway also awaits a decision, because some days took place.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
@@ -396,8 +401,10 @@ def _withdraw(
     body: RecordRefund | BeginRefund,
     positions: Sequence[Position],
 ) -> tuple[Funds, ...] | Decided:
-    """Take the money of a refund. What is refunded of a fee is not due again; of a price, it is unless the
-    organizer accepts less."""
+    """Withdraw the money for a refund.
+
+    A refunded fee is waived. A refunded price is due again, unless the organizer accepts less.
+    """
     amount_minor = body.amount_minor
     if body.seat is not UNSET:
         positions = sorted(positions, key=lambda key: key.pot is Pot.PRICE and key.seat != body.seat)
@@ -410,7 +417,7 @@ def _withdraw(
     after.account = books.account()
     _lower_fees(after, parts)
     if context.event.status is EventStatus.CANCELLED:
-        if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # else the other seats follow later
+        if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # else the other tickets follow later
             _retain_rest_of_prices(context, after, {part.seat for part in parts if part.pot is Pot.PRICE})
     elif isinstance(body, BeginRefund) and body.external:
         _lower_refunded_prices(after, parts)
@@ -435,7 +442,9 @@ def _lower_refunded_prices(after: Registration, parts: Sequence[Funds]) -> None:
 
 
 def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> None:
-    """Take what is refunded of prices off this seat's, also if the refunded payment was for another seat."""
+    """Lower this ticket's price by the refunded prices, even if the refunded payment was for another
+    ticket.
+    """
     refunded_minor = sum(part.amount_minor for part in parts if part.pot is Pot.PRICE)
     waived_minor = min(refunded_minor, max(0, after.total_minor() - after.spendable_minor()))
     after.set_seats(
@@ -464,7 +473,7 @@ def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
 
 
 def _paid_prices(registration: Registration) -> Counter[int]:
-    """The money that pays prices, by seat."""
+    """Return the money that pays prices, by ticket number."""
     paid = Counter[int]()
     for position, amount_minor in bookkeeper_of(registration).funds.items():
         if position.pot is Pot.PRICE:
@@ -473,40 +482,42 @@ def _paid_prices(registration: Registration) -> Counter[int]:
 
 
 def _retain_rest_of_prices(context: Context, after: Registration, refunded: Collection[int]) -> None:
-    """After a partial refund of these seats of a cancelled event, the rest of their payers' money is a fee.
+    """Retain the rest of the payers' money as a fee after a partial refund at a cancelled event.
 
-    While the refund terms promise more, the rest awaits another refund instead: a fee that kept the promise
-    would send more than the organizer asked for.
+    If the refund terms promise more, the rest stays undecided, because a fee within the terms would refund
+    more than the organizer asked for.
     """
     percent = percent_back(context.event.spec, after, context.now_ms) or 0
     is_exact, paid = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     numbers = {*refunded, *_paid_by_same_payers(after, refunded)} if is_exact else refunded
-    most = {
+    max_fees = {
         ticket.number: ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency)
         for ticket in after.seats
         if ticket.number in numbers and is_charged(after, ticket)
     }
-    fees = {number: paid[number] if is_exact else min(paid[number], most[number]) for number in most}
-    if sum(fees.values()) > sum(most.values()):
+    fees = {number: paid[number] if is_exact else min(paid[number], max_fees[number]) for number in max_fees}
+    if sum(fees.values()) > sum(max_fees.values()):
         fees = {number: 0 for number in fees if not paid[number]}
     set_fees(after, fees)
 
 
 def _paid_by_same_payers(registration: Registration, numbers: Collection[int]) -> set[int]:
-    """The seats that are paid only by people who still have money in these. So a refund of whole seats
-    decides nothing about others."""
+    """Return the tickets paid only by people who still have money on the given tickets.
+
+    A full refund of some tickets therefore does not affect others.
+    """
     books, payers = bookkeeper_of(registration), defaultdict[int, set[str]](set)
     for position in books.funds:
         if position.pot is Pot.PRICE:
             payers[position.seat].add(books.payments[position.payment].payer)
     refunded_payers = {payer for number in numbers for payer in payers.get(number, ())}
-    return {number for number, seat_payers in payers.items() if seat_payers <= refunded_payers}
+    return {number for number, ticket_payers in payers.items() if ticket_payers <= refunded_payers}
 
 
 def _conclude(
     context: Context, after: Registration, books: Bookkeeper, kind: FactKind, reason: str
 ) -> Decided:
-    """The fact about a refund. Money that is owed again may pay for what is held."""
+    """Settle the account and return the refund's facts. Money that is owed again may pay for held tickets."""
     settle(context.event, after, books)
     if context.event.status is EventStatus.CANCELLED:
         return accepted(context.fact(kind, after, reason=reason))

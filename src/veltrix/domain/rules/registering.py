@@ -1,4 +1,8 @@
-"""The rule for a new registration: it gets seats, joins the waitlist, applies, enters, or is refused."""
+"""The rule for a new registration: it gets seats, joins the waitlist, becomes an application or a draw entry,
+or is refused.
+
+In stored fields, `seats` holds tickets and `categories` their ticket types.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +75,11 @@ from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_sea
 
 
 def register(context: Context, body: Register) -> Decided:
-    """An accepted invitation replaces the applications of its address, which anybody may have made."""
+    """Decide a new registration.
+
+    Accepting an invitation cancels the applications with the same address, because anybody could have
+    submitted those.
+    """
     if body.invitation is UNSET:
         return by_device(body.device, _register(context, body, ()))
     applications = [
@@ -147,7 +155,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 
 
 def _appointment_refusal(context: Context, registration: Registration) -> Decided | None:
-    """The box office takes no money for a ticket whose chosen appointment is full."""
+    """Refuse a box office sale if a chosen appointment slot is full."""
     if context.has(Fix.ONE_ADMISSION) and any(
         ticket.slot and not ticket.has_place for ticket in registration.seats
     ):
@@ -162,7 +170,7 @@ def _is_added_while_closed(context: Context, body: Register) -> bool:
 
 
 def _receive_total(context: Context, registration: Registration, source: MoneySource) -> None:
-    """The payment is part of the first fact, so that no mail asks for it."""
+    """Record the full payment as part of the first fact, so that no mail asks for it."""
     total_minor = registration.total_minor()
     if total_minor:
         registration.payment = payment_of(registration)
@@ -172,7 +180,7 @@ def _receive_total(context: Context, registration: Registration, source: MoneySo
 
 
 def _is_stranger(context: Context, body: Register) -> bool:
-    """Whoever the organizer adds or invites needs no approval, and no luck."""
+    """Whether approvals and draws apply. People whom the organizer adds or invites are exempt."""
     return context.enforces(Policy.SELECTION) and body.invitation is UNSET
 
 
@@ -181,8 +189,11 @@ def _must_apply(context: Context, body: Register) -> bool:
 
 
 def _enter(context: Context, body: Register) -> Decided:
-    """Make an entry (`draws/`). Until the draw closes, it counts for nothing before it is verified. A later
-    one has a newcomer's limits, and is decided after the list."""
+    """Create a draw entry (`draws/`).
+
+    While the draw is open, an entry counts only once it is verified. A late entry is subject to the usual
+    limits and is decided after the listed entries.
+    """
     event = context.event_state
     need, is_late = (
         event.need_of(ticket_kinds(body)),
@@ -207,7 +218,7 @@ def _enter(context: Context, body: Register) -> Decided:
 
 
 def _apply(context: Context, body: Register, registration: Registration) -> Decided:
-    """Make an application of what would get seats or wait for them. It keeps its prices and refund terms."""
+    """Turn a new registration into an application, which keeps its prices and refund terms."""
     if refusal := second_application_refusal(context, body.person):
         return _record_refusal(context, body, refusal)
     if context.event_state.counters.open_applications >= limits.APPLICATIONS_MAX:
@@ -226,14 +237,15 @@ def _is_for_series(body: Register) -> bool:
 
 
 def _price_step_refusal(context: Context, body: Register) -> Decided | None:
-    """A buyer whose price step ran out while they ordered is asked again, instead of waiting for a price that
-    does not come back."""
+    """Refuse if the price step sold out during checkout, so that the buyer is asked again and not
+    waitlisted.
+    """
     if body.max_total_minor is UNSET:
         return None
     event, spec = context.event_state, context.event.spec
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    seats = seats_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
-    if tuple(seats) == body.categories:
+    type_keys = seats_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
+    if tuple(type_keys) == body.categories:
         return None
     return refused(Refusal.PRICE_REFUSED, "there are not enough tickets left at this price")
 
@@ -270,7 +282,9 @@ def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
-    """Under earlier rules, registrants cannot pay a booking by bank transfer, except a whole course."""
+    """Refuse a registrant's bank transfer for a booking, which earlier rules allow only for a whole
+    course.
+    """
     payment = registration.payment
     may_transfer = body.course or context.has(Fix.BOOKING_BY_TRANSFER)
     if not context.by_registrant or may_transfer or payment is UNSET:
@@ -412,8 +426,10 @@ def _apply_discounts(
     ]
     spec, applied = context.event.spec, None
     if code is not None:
-        left = None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
-        applied = AppliedCode(code, left)
+        uses_left = (
+            None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
+        )
+        applied = AppliedCode(code, uses_left)
     lines = price_lines(spec, choices, applied, context.now_ms)
     stated = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
     is_explicit = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET

@@ -1,6 +1,7 @@
-"""The rule by which an order follows its rescheduled event.
+"""The rule that updates an order's tickets and hold after its event was rescheduled.
 
-A job sends the command for every order. Until then, it precedes any other command about the order.
+A job sends `FollowEvent` for every order. If another command about an order comes first, the update is
+applied before that command.
 """
 
 from __future__ import annotations
@@ -33,7 +34,9 @@ def follow_event(context: Context, body: FollowEvent) -> Decided:
 
 
 def pending_commands(event: EventState, command: Command) -> Sequence[Command]:
-    """What jobs may have yet to send for the order that this command is about."""
+    """Return the job commands that may still be pending for this command's order and must be decided
+    first.
+    """
     refunds = pending_day_refunds(event, command)
     order = (
         event.seat_owners.get(command.seat)

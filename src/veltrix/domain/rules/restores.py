@@ -1,9 +1,9 @@
 """The rule for an event whose data was restored from a backup.
 
-Invoice numbers and seat numbers that were given after the backup are lost, but people still have them. So
-later invoices get a range that is named after the time of the restore, which no backup can know. Seat numbers
-are skipped, because ticket codes and payment references are computed from them. Holder versions are skipped
-too (`domain/orders/holder_versions.py`).
+Invoice and ticket numbers issued after the backup are lost, but people still have them. Later invoices
+therefore get a range named after the time of the restore. Ticket numbers are skipped, because ticket codes
+and payment references are computed from them. Holder versions are skipped too
+(`domain/orders/holder_versions.py`).
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def invoice_range(restored_ms: int) -> str:
 
 
 def seats_to_skip(since_ms: int, restored_ms: int, skipped_before: int) -> int:
-    """More seats than can have been sold since the event's creation or its last restore.
+    """Return an upper bound on the tickets sold since the event's creation or its last restore.
 
     The number grows with time, so a second restore of the same backup also skips the sales after the first.
     """

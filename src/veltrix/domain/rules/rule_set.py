@@ -1,4 +1,4 @@
-"""What the decider needs of a rules version."""
+"""The interface through which the decider uses one version of the rules."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Steps = dict[type[Command], Step]
 
 
 class Promotions(Protocol):
-    """Returns up to `most` promotions from the waitlist; see `seating.promotions`."""
+    """Returns up to `most` promotions from the waitlist; see `waitlist.promotion.promotions`."""
 
     def __call__(self, event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]: ...
 
@@ -33,7 +33,7 @@ class RuleSet:
     fact is applied. It sees promotions too, and gets the log time. `limits` is the module with the version's
     limits. `promotes_in_rounds`: a promotion can make others due, because its add-ons then join the waitlist.
     `preceding` lists what is decided before a command of an event with days, as if it had arrived first.
-    `ends_lapsed`: `promotions` also cancels lapsed seats, so time alone can make it due.
+    `ends_lapsed`: `promotions` also cancels lapsed tickets, so time alone can make it due.
     """
 
     steps: Steps

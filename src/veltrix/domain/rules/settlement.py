@@ -1,4 +1,4 @@
-"""What a registration's balance means for its seats.
+"""Confirms the tickets and add-ons that a registration's balance pays for.
 
 Money confirms a hold first, and then held add-ons in their order. Money that arrives after a hold has expired
 gets the seats back if they are still free. The functions change `after`, a new version of the registration.
@@ -68,7 +68,7 @@ def is_paid_hold(registration: Registration) -> bool:
 
 
 def firm_total_minor(registration: Registration) -> int:
-    """What must be paid before held add-ons: the price of all other seats, and cancellation fees."""
+    """What must be paid before held add-ons: the price of all other tickets, and cancellation fees."""
     price_minor = sum(
         ticket.price_minor
         for ticket in registration.seats
@@ -78,7 +78,7 @@ def firm_total_minor(registration: Registration) -> int:
 
 
 def waive_shortfall(after: Registration) -> None:
-    """Lower prices until the money covers them: the unpaid parts, the last seat first."""
+    """Lower prices until the money covers them: the unpaid parts, the last ticket first."""
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
     paid = Counter[int]()
@@ -121,13 +121,13 @@ def _reinstate(context: Context, after: Registration) -> None:
     if after.account is not UNSET:
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_others({ticket.number for ticket in after.active_seats()}):
-            position, seat_number = position_of(part), part.seat if part.seat in tickets else 0
-            books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=seat_number), part.amount_minor)
+            position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0
+            books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
     readmit(context, after, SalesChannel.RESERVATION)
-    seats = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.seats)
-    after.seats = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in seats)
+    items = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.seats)
+    after.seats = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in items)
 
 
 def grant_paid_addons(context: Context, after: Registration, free: dict[str, int] | None = None) -> None:

@@ -40,7 +40,7 @@ from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
 
 
 def _record_payment(context: Context, body: commands.RecordPayment) -> Decided:
-    """In its old form, the command may mean a refund or a reversal."""
+    """Dispatch `RecordPayment`, whose old form may also mean a refund or a reversal."""
     command = for_current_rules(body)
     return (
         payments.record_payment(context, body) if command is body else _STEPS[type(command)](context, command)

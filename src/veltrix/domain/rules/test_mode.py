@@ -1,7 +1,7 @@
-"""Rules for practice mode, in which organizers try out selling tickets and no money moves.
+"""Rules for test mode (`practice` in stored data), in which organizers try out sales without real money.
 
-Practice tickets open no door, and are deleted when real sales begin. So a registration that has a real ticket
-or an invoice cannot be paid in practice mode.
+Test tickets cannot be checked in and are deleted when real sales begin. A registration with a real ticket or
+an invoice therefore cannot be paid in test mode.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from veltrix.domain.rules.lookup import find_registration, next_version, payment
 
 
 def end_practice(context: Context, body: EndTestMode) -> Decided:
-    """Delete a practice registration, which frees its seats. Nobody is notified."""
+    """Delete a test-mode registration, which frees its seats. Nobody is notified."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
     registration = find_registration(context, body.registration)
@@ -36,7 +36,7 @@ def end_practice(context: Context, body: EndTestMode) -> Decided:
 
 
 def practice_refusal(registration: Registration, *, practice: bool) -> Decided | None:
-    """Why a real payment, or one in `practice` mode, cannot be for this registration."""
+    """Refuse a real payment for test tickets, and a test-mode payment for real tickets."""
     if practice == registration.is_practice:
         return None
     if not practice:
@@ -48,7 +48,7 @@ def practice_refusal(registration: Registration, *, practice: bool) -> Decided |
 
 
 def drop_practice_money(context: Context, after: Registration) -> None:
-    """Make a practice registration a real, unpaid one, because real money arrives for it."""
+    """Make a test-mode registration a real, unpaid one, because real money arrives for it."""
     after.payment = replace(payment_of(after), practice=UNSET)
     after.seats = tuple(
         replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)

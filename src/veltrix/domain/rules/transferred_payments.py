@@ -26,7 +26,7 @@ def passed_on_from(
 ) -> Iterator[tuple[str, Registration | None]]:
     """The ids and registrations that were split off from `origin`, recursively; None if one is not loaded.
 
-    Tickets whose seat numbers are `excluded` are left out. Processing loads these registrations before a
+    Tickets whose numbers are `excluded` are left out. Processing loads these registrations before a
     payment is decided, under every rules version.
     """
     for ticket in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
@@ -44,7 +44,10 @@ def passed_on_from(
 
 
 def excluded_seats(origin: Registration, body: RecordPayment) -> tuple[int, ...]:
-    """The transferred seats that this money does not pay for: an online payment is only for its checkout."""
+    """Return the transferred tickets that this payment does not cover.
+
+    Online payments cover only their checkout.
+    """
     if body.source is not MoneySource.PROVIDER:
         return ()
     checkout = payment_of(origin).opened
@@ -75,7 +78,7 @@ def unpaid_recipients(
 
 
 def _payable_minor(context: Context, registration: Registration) -> int:
-    """What is unpaid of the seats that the registration has, waits for, or can get back."""
+    """What is unpaid of the tickets that the registration has, waits for, or can get back."""
     if context.event.status is EventStatus.CANCELLED:
         return 0
     paid_minor = registration.spendable_minor()

@@ -174,7 +174,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     # Its id is the same as that of a registration that a restore has lost.
     received.holder, received.holder_skips = next_holder(0, UNSET, context.event_state.counters.holder_floor)
     received.set_seats(
-        tuple(_received_seat(seat, new_numbers[seat.number], new_numbers[ticket.number]) for seat in tickets)
+        tuple(_received_seat(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets)
     )
     if not remaining.tickets():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
@@ -239,7 +239,7 @@ def _split_money(
     received: Registration,
     tickets: Sequence[Ticket],
 ) -> None:
-    """Let the transferred seats take along their prices, the money that pays them, and their refund terms."""
+    """Move the prices, payments and refund terms of the transferred tickets to their new registration."""
     before = context.event_state.registrations[remaining.id]
     assert before is not None, "its ticket is being transferred"
     if (payment := before.payment) is not UNSET:
@@ -265,10 +265,10 @@ def _split_money(
 
 
 def _correct_address(context: Context, body: Transfer) -> Decided:
-    """Give the same person another address, and replace the link and the codes sent to the wrong one.
+    """Correct the contact's address, and replace the link and the codes that were sent to the wrong one.
 
-    One that `follows` is not subject to status or limits, because no link that went to the wrong address may
-    stay valid. It is for related registrations, and for inactive ones.
+    A command with `follows` corrects a related or inactive registration. It skips the checks of status and
+    limits, because no link sent to the wrong address may stay valid.
     """
     find = find_any_registration if body.follows else find_active_registration
     registration = find(context, body.registration)
@@ -326,8 +326,11 @@ def _correct_former_holder(context: Context, body: Transfer) -> Decided:
 
 
 def _corrected_seat(context: Context, ticket: Ticket, mailed: Sequence[Ticket]) -> Ticket:
-    """Unused tickets that nobody else has claimed get a new link and code. Other attendees get only a new
-    code, and only if theirs was `mailed` to the contact."""
+    """Return the ticket after an address correction.
+
+    An unused, unclaimed ticket gets a new link and code. Another attendee's ticket gets only a new code, and
+    only if it was `mailed` to the contact.
+    """
     if ticket.box is None and ticket.checked_in_ms is None:
         return _with_next_holder(context, ticket)
     if ticket in mailed:

@@ -30,7 +30,7 @@ _DASH: Final = re.compile(" ?[-\N{EN DASH}] ?")
 
 
 class SeatKind(StrEnum):
-    """The value follows a seat's number in the text."""
+    """The kind of a seat. The value is the suffix of the seat's number in the plan's text."""
 
     SEAT = ""
     WHEELCHAIR = "w"
@@ -62,7 +62,7 @@ class Seat:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """`cells` run from left to right, and None is an aisle. Rows are centred."""
+    """A centred row of seats. `cells` run from left to right, and None is an aisle."""
 
     name: str
     cells: tuple[Seat | None, ...]
@@ -73,20 +73,20 @@ class Row:
 
     def companions(self) -> dict[Seat, Seat]:
         """The companion seats by their wheelchair space, which is the left one if there is a choice."""
-        found: dict[Seat, Seat] = {}
+        companions: dict[Seat, Seat] = {}
         for position, cell in enumerate(self.cells):
             if cell is None or cell.kind is not SeatKind.COMPANION:
                 continue
             for space in self.cells[max(0, position - 1) : position + 2]:
-                if space and space.kind is SeatKind.WHEELCHAIR and space not in found:
-                    found[space] = cell
+                if space and space.kind is SeatKind.WHEELCHAIR and space not in companions:
+                    companions[space] = cell
                     break
-        return found
+        return companions
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """`rows` begin at the stage. Without a `best` row, the first one is the best."""
+    """A section of a hall. `rows` begin at the stage, and the `best` row defaults to the first."""
 
     name: str
     rows: tuple[Row, ...]
@@ -102,7 +102,7 @@ class Hall:
         self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
         self.spots: dict[str, Seat] = {}
         self.places: dict[str, tuple[int, int]] = {}
-        """Each spot's index in `rows`, and in the cells of that row."""
+        """Each seat's index in `rows`, and in the cells of that row."""
         self.capacities: dict[str, int] = {}
         self.for_sale: dict[str, dict[int, int]] = {}
         """By pool and index of the row, a bit for each cell that is for sale."""
@@ -116,7 +116,7 @@ class Hall:
             self.capacities[pool] = sum(mask.bit_count() for mask in masks.values())
 
     def pool_of(self, ticket_type: TicketType | None) -> str | None:
-        """The category's numbered pool, if it has one."""
+        """Return the ticket type's pool of reserved seats, if it has one."""
         return (
             next((pool for pool in ticket_type.pools if pool in self.capacities), None)
             if ticket_type
@@ -139,7 +139,7 @@ class Hall:
         return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
-        """The known spots among these, in groups that sit side by side or at one table. Companion seats
+        """The known seats among these, in groups that sit side by side or at one table. Companion seats
         separate nobody."""
         groups: list[list[Seat]] = []
         last_index = last_position = -1
@@ -167,7 +167,7 @@ class HallError(ValueError):
 
 
 def split_spot(key: str) -> tuple[str, str, str]:
-    """The section, the row and the number."""
+    """Split a seat's key into section, row and number."""
     section, row, number = key.rsplit("/", 2)
     return section, row, number
 
@@ -186,7 +186,7 @@ def has_tables(spec: EventSpec) -> bool:
 
 @lru_cache(maxsize=limits.HALLS_CACHED)
 def parse_hall(text: str) -> Hall:
-    """Raises `HallError` at the first mistake."""
+    """Parse a seating plan. Raises `HallError` at the first mistake."""
     if len(text.encode(errors="replace")) > limits.HALL_MAX_BYTES:
         raise HallError("hall_long", value=limits.HALL_MAX_BYTES // 1024)
     hall = Hall(parse_sections(text.removeprefix("\N{BYTE ORDER MARK}").splitlines()))
@@ -196,7 +196,7 @@ def parse_hall(text: str) -> Hall:
 
 
 def parse_sections(lines: Iterable[str]) -> list[Section]:
-    """For text that is not stored, and may therefore be longer. Raises `HallError`."""
+    """Parse a plan's lines without the size limit for stored text. Raises `HallError`."""
     parser = _Parser()
     for line in lines:
         parser.read(" ".join(line.split()))

@@ -1,8 +1,8 @@
-"""Which spots of a hall are taken, and which ones a party gets.
+"""Tracks the taken seats of a hall and chooses seats for a party.
 
 The cheapest group of free neighbours wins. Costs are in half seats from the middle of the best row, or from
 the party's wish. Ties go to the first row of the plan, then to the left. All of this belongs to the rules
-version. A row's free spots are the bits of an integer, so a search takes a few operations for each row.
+version. A row's free seats are the bits of an integer, so a search takes a few operations for each row.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall
 _ROW_COST: Final = 4
 _SECTION_COST: Final = 200
 _LONE_SEAT_COST: Final = 12
-"""For each free seat that a group leaves without a free neighbour."""
+"""The cost of each free seat that a group leaves without a free neighbour."""
 
 
 class _Group(NamedTuple):
@@ -33,7 +33,7 @@ class _Group(NamedTuple):
 
 class Occupancy:
     def __init__(self, hall: Hall, taken: Iterable[str] = ()) -> None:
-        """Unknown spots are ignored, because a reader's plan may be older than its list."""
+        """Start with the `taken` seats. Unknown keys are ignored, because a reader's plan may be outdated."""
         self.hall = hall
         self.taken: set[str] = set()
         self._free = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
@@ -78,11 +78,11 @@ class Occupancy:
         near: Sequence[str] = (),
         firsts: Sequence[int] = (),
     ) -> list[str]:
-        """A spot for each ticket, given its pool and its wish. `near` has the rest of the party.
+        """Return a seat for each ticket, given its pool and its wish. `near` has the rest of the party.
         Tickets with equal `firsts` (`groups.first_seats`) are seated together before the others.
 
         Wheelchair spaces are chosen first, and the other pools nearby. Nothing is taken yet. Raises
-        `ValueError` if a pool has too few free spots.
+        `ValueError` if a pool has too few free seats.
         """
         places, chosen = self.hall.places, dict[int, str]()
         known = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
@@ -119,7 +119,7 @@ class Occupancy:
         return [chosen[ticket] for ticket in range(len(pools))]
 
     def _at_one_table(self, free: dict[int, int], size: int, anchor: _Group | None) -> list[str]:
-        """The free spots of a table with room: the party's own, or else the fullest one, so that whole tables
+        """The free seats of a table with room: the party's own, or else the fullest one, so that whole tables
         stay free for groups."""
         tables = [row for row in self.hall.tables if free.get(row, 0).bit_count() >= size]
         if not tables:
@@ -133,7 +133,10 @@ class Occupancy:
         return [seat.key for position, seat in cells if seat and free[table] >> position & 1]
 
     def _beside(self, free: dict[int, int], party: list[str], size: int) -> _Group | None:
-        """Free spots that adjoin the party or its companion seats. They win at any cost."""
+        """Return free seats that adjoin the party or its companion seats.
+
+        These are preferred regardless of cost.
+        """
         companions = (self.hall.companion_of(self.hall.spots[key]) for key in party)
         for key in (*party, *(seat.key for seat in companions if seat)):
             row, position = self.hall.places[key]
@@ -143,21 +146,24 @@ class Occupancy:
         return None
 
     def _span(self, keys: list[str]) -> _Group:
-        """From the leftmost to the rightmost of these spots, in the row of the first one."""
+        """Return the span from the leftmost to the rightmost of these seats, in the row of the first one."""
         places = [self.hall.places[key] for key in keys]
         positions = [position for row, position in places if row == places[0][0]]
         return _Group(places[0][0], min(positions), max(positions) - min(positions) + 1)
 
     def _next_part(
-        self, pool: str, free: dict[int, int], party: int, most: int, anchor: _Group | None
+        self, pool: str, free: dict[int, int], party: int, max_size: int, anchor: _Group | None
     ) -> tuple[_Group, int]:
-        """The largest part that fits, but 3 + 2 rather than 4 + 1; and the largest size that fits."""
+        """Return the seats for the next part of a party, and the largest size that fits.
+
+        The part is as large as possible, except that 3 + 2 is preferred to 4 + 1.
+        """
         rows, middle = self._best_rows[pool], 0
         if anchor is not None:
             depths, depth = self._depths, self._depths[anchor.row]
             rows = sorted([(abs(depths[row] - depth), row) for row, mask in free.items() if mask])
             middle = 2 * anchor.start + anchor.size - self._widths[anchor.row]
-        for size in range(min(party, most), 0, -1):
+        for size in range(min(party, max_size), 0, -1):
             group = self._cheapest(free, rows, middle, size)
             if group is None:
                 continue
@@ -170,13 +176,19 @@ class Occupancy:
     def _cheapest(
         self, free: dict[int, int], rows: list[tuple[int, int]], middle: int, size: int
     ) -> _Group | None:
-        """`rows` are (cost, index), sorted. `middle` is the target, in half seats from a row's middle."""
+        """Return the cheapest group of `size` adjacent free seats, if any.
+
+        `rows` holds sorted (cost, index) pairs, and `middle` is the target position in half seats from a
+        row's middle.
+        """
         best = None
         for row_cost, row in rows:
             if best is not None and row_cost > best[0]:
                 break
-            if free[row] and (found := _cheapest_in_row(free[row], size, middle + self._widths[row] - size)):
-                candidate = row_cost + found[0], row, found[1]
+            if free[row] and (
+                row_best := _cheapest_in_row(free[row], size, middle + self._widths[row] - size)
+            ):
+                candidate = row_cost + row_best[0], row, row_best[1]
                 if best is None or candidate < best:
                     best = candidate
         return None if best is None else _Group(best[1], best[2], size)

@@ -1,4 +1,4 @@
-"""Keeps an event's pools and its seating plan in agreement, so that everybody who gets in has a spot."""
+"""Keeps an event's pools and its seating plan in agreement, so that everybody who gets in has a seat."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
 def check_taken_spots(
     old: EventSpec, new: EventSpec, seats: Collection[str], taken: Mapping[str, int]
 ) -> list[Fault]:
-    """Every taken spot stays in its pool, and no pool with `taken` seats becomes a numbered one."""
+    """Check that every taken seat stays in its pool, and that no pool with sales gains reserved seating."""
     if old.hall == new.hall:
         return []
     before, after = hall_of(old) or Hall(()), hall_of(new) or Hall(())
@@ -56,7 +56,7 @@ def check_taken_spots(
 
 
 def _lost_spot(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
-    """The first of these spots, or of their companion seats, that the new plan takes away."""
+    """The first of these seats, or of their companion seats, that the new plan takes away."""
     for key, seat in before.spots.items():
         if key in seats and not after.offers(key, seat.pool):
             return seat

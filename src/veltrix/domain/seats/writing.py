@@ -34,11 +34,11 @@ def _write_cells(row: Row) -> tuple[str, str]:
         (seat.pool for seat in row.cells if seat and seat.kind not in WHEELCHAIR_KINDS), ""
     )
     words = []
-    for alike, cells in groupby(row.cells, lambda seat: (seat.pool, seat.kind) if seat else None):
-        if alike is None:
+    for pool_and_kind, cells in groupby(row.cells, lambda seat: (seat.pool, seat.kind) if seat else None):
+        if pool_and_kind is None:
             words.append("_" * len(list(cells)))
             continue
-        area, kind = alike
+        area, kind = pool_and_kind
         if area != pool and kind not in WHEELCHAIR_KINDS:
             words.append(f"[{area}]")
             pool = area
@@ -61,7 +61,7 @@ def _ranges(names: list[str], steps: tuple[int, ...]) -> Iterator[str]:
 
 
 def _distance(first: str, second: str) -> int | None:
-    """None unless both names can be in one range."""
+    """Return the distance between two names, or None if they cannot be in one range."""
     both = first + second
     if all(name.isdecimal() and len(name) <= 4 and str(int(name)) == name for name in (first, second)):
         return int(second) - int(first)

@@ -12,9 +12,9 @@ from veltrix.domain.slots.schedule import closed_slots, seats_in_slots
 
 
 def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
-    """The pool with a cancelled day's key gets room for all that the other pools of its tickets allow.
+    """Raise the capacity of each cancelled day's pool, so that it no longer limits sales.
 
-    It cannot be removed, because sold tickets keep their pools.
+    The pool cannot be removed, because sold tickets keep their pools.
     """
     cancelled = {day.key for day in spec.days if day.cancelled}
     remaining = {pool.key: pool for pool in spec.pools if pool.key not in cancelled}
@@ -38,12 +38,12 @@ def seats_on_cancelled_days(spec: EventSpec, registration: Registration) -> set[
 
 
 def seats_on_refunded_days(spec: EventSpec, registration: Registration) -> set[int]:
-    """Those of `seats_on_cancelled_days` whose days were all cancelled with a refund."""
+    """Like `tickets_on_cancelled_days`, but count only the days that were cancelled with a refund."""
     return _seats_only_on(spec, registration, {day.key for day in spec.days if day.refund})
 
 
 def called_off_reason(spec: EventSpec, registration: Registration, numbers: set[int]) -> str | None:
-    """The reason for cancelling these seats, if none of them takes place."""
+    """Return the cancellation reason if the slots or the days of all these tickets were cancelled."""
     if seats_in_slots(registration, closed_slots(spec, registration)) >= numbers:
         return SLOT_CANCELLED
     if seats_on_cancelled_days(spec, registration) >= numbers:
@@ -63,7 +63,10 @@ def _seats_only_on(spec: EventSpec, registration: Registration, days: set[str]) 
 
 
 def _is_only_for(spec: EventSpec, ticket: Ticket, days: set[str]) -> bool:
-    """A ticket with a slot follows its slot instead."""
+    """Whether an unused ticket is valid only on these days.
+
+    Tickets with a slot depend on the slot instead.
+    """
     ticket_type = spec.category(ticket.category)
     if ticket_type is None or not ticket_type.valid_days or ticket.slot or ticket.checked_in_ms is not None:
         return False

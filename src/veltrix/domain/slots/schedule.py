@@ -28,26 +28,26 @@ class ScheduleEntry(NamedTuple):
 def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[ScheduleEntry]:
     """The ticket's own slot, else its days, else the event; then its add-ons' slots that have a place."""
     ticket_type = spec.category(ticket.category)
-    if own := slot_entry(spec, ticket):
-        entries = [own]
+    if own_entry := slot_entry(spec, ticket):
+        entries = [own_entry]
     elif ticket.donation or (ticket_type is not None and ticket_type.valid_days == ()):
         entries = []
     elif spec.days:
-        categories = {ticket.category, *registration.admitted_to(ticket.number)}
-        entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, categories)]
+        type_keys = {ticket.category, *registration.admitted_to(ticket.number)}
+        entries = [ScheduleEntry(day, ticket) for day in spec.days if spec.day_admits(day.key, type_keys)]
     else:
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
     addons = [
         entry
-        for seat in in_order_of_time(spec, registration.seats)
-        if seat.addon and seat.addon.ticket == ticket.number and seat.has_place
-        if (entry := slot_entry(spec, seat))
+        for item in in_order_of_time(spec, registration.seats)
+        if item.addon and item.addon.ticket == ticket.number and item.has_place
+        if (entry := slot_entry(spec, item))
     ]
     return entries + addons
 
 
 def in_order_of_time(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
-    """Seats without a slot come first, in their given order."""
+    """Sort tickets by the start of their slot. Tickets without a slot come first, in their given order."""
     return sorted(tickets, key=lambda ticket: slot.starts_ms if (slot := find_slot(spec, ticket.slot)) else 0)
 
 
@@ -76,7 +76,7 @@ def attends_day(spec: EventSpec, day: Day, registration: Registration) -> bool:
 
 
 def slots_span(entries: Sequence[ScheduleEntry]) -> Day | None:
-    """From the first to the last entry, if the schedule has only slots."""
+    """Return the period from the first to the last entry, if the schedule has only slots."""
     if not entries or not all(entry.slot for entry in entries):
         return None
     periods = [entry.period for entry in entries]
@@ -102,7 +102,10 @@ def scheduled_for(registration: Registration, spec: EventSpec, numbers: Collecti
 
 
 def has_only_cancelled_days(scheduled: EventSpec) -> bool:
-    """Only a result of `as_scheduled` can: an event keeps at least one day."""
+    """Whether all days of a result of `as_scheduled` are cancelled.
+
+    An event itself keeps at least one day.
+    """
     return bool(scheduled.days) and not scheduled.scheduled_days()
 
 
@@ -141,14 +144,14 @@ def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bo
 
 def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Slot]:
     """The slots of a ticket's other add-ons at the time of this add-on, which a moved row can cause."""
-    if not (ticket.active and ticket.addon and (own := find_slot(spec, ticket.slot))):
+    if not (ticket.active and ticket.addon and (own_slot := find_slot(spec, ticket.slot))):
         return []
     others = (
         find_slot(spec, other.slot)
         for other in registration.active_seats()
         if other.addon and other.addon.ticket == ticket.addon.ticket and other.number != ticket.number
     )
-    return [slot for slot in others if slot and slot.overlaps(own)]
+    return [slot for slot in others if slot and slot.overlaps(own_slot)]
 
 
 def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
@@ -158,10 +161,10 @@ def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
 
 
 def seats_in_slots(registration: Registration, slots: Collection[str]) -> set[int]:
-    """The numbers of the active seats in these slots, and of the add-ons of those that are tickets."""
+    """Return the numbers of the active tickets and add-ons in these slots, and of those tickets' add-ons."""
     tickets = registration.active_seats()
-    own = {ticket.number for ticket in tickets if ticket.slot in slots}
-    return own | {ticket.number for ticket in tickets if ticket.addon and ticket.addon.ticket in own}
+    numbers = {ticket.number for ticket in tickets if ticket.slot in slots}
+    return numbers | {ticket.number for ticket in tickets if ticket.addon and ticket.addon.ticket in numbers}
 
 
 def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ticket]:

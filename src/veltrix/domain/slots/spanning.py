@@ -1,4 +1,7 @@
-"""An event spans its slots, and a row of slots grows without moving its bookings."""
+"""Extends an event's times to cover its slots, and keeps slot numbers stable when a row of slots grows.
+
+A row is a sequence of consecutive time slots of one programme item.
+"""
 
 from __future__ import annotations
 
@@ -59,8 +62,11 @@ def has_only_slots(spec: EventSpec) -> bool:
 
 
 def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """An event that consists of slots starts with an earlier slot that is added. Other events keep their
-    start, which a shift for setting up must not change. A series sets the starts of its dates."""
+    """Move the start to a newly added earlier slot, if the event consists only of slots.
+
+    Other events keep their start, which a slot for setting up must not change. A series sets the starts of
+    its dates itself.
+    """
     old_ms, new_ms = (
         min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, None))])
         for version in (before, spec)
@@ -76,7 +82,10 @@ def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
 
 
 def with_kept_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Each slot keeps its number if its row still has all earlier times. Otherwise the row moves."""
+    """Keep the numbers of existing slots when earlier slots are added to a row.
+
+    If the row no longer has all its previous times, it counts as moved instead.
+    """
     references = reference_slots(before)
 
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:

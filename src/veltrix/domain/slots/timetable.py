@@ -16,11 +16,11 @@ from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 
 _MINUTE_MS: Final = 60_000
 MORNING: Final = "05:00"
-"""What begins earlier belongs to the night of the day before."""
+"""Items that begin before this time belong to the night of the previous day."""
 
 
 class Slot(NamedTuple):
-    """A slot `is_closed` if it or its day was cancelled, or if its row does not exist on that weekday."""
+    """A time slot. It `is_closed` if it or its day was cancelled, or if its row skips that weekday."""
 
     key: str
     title: Text
@@ -42,7 +42,7 @@ class Slot(NamedTuple):
 
 
 def event_slots(spec: EventSpec, category: str | None = None) -> list[Slot]:
-    """All slots, or those of one category, row by row."""
+    """All slots, or those of one ticket type, row by row."""
     return [
         slot
         for item in spec.programme
@@ -65,8 +65,8 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
     """All slots of a programme item, or those with these numbers."""
     if (row := item.slots) is None:
         return []
-    day, on = spec.day(row.day), item_date(spec, item)
-    is_off = bool(day and day.cancelled) or bool(row.weekdays and on.isoweekday() not in row.weekdays)
+    day, slot_date = spec.day(row.day), item_date(spec, item)
+    is_off = bool(day and day.cancelled) or bool(row.weekdays and slot_date.isoweekday() not in row.weekdays)
     first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
     length_ms = row.minutes * _MINUTE_MS
     positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
@@ -144,7 +144,7 @@ def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:
 
 
 def is_on_days_of(spec: EventSpec, ticket: str, slot: Slot) -> bool:
-    """Whether a ticket of this category is valid on the slot's day. One without days goes with any slot."""
+    """Whether a ticket of this type is valid on the slot's day. One without days goes with any slot."""
     ticket_type = spec.category(ticket)
     if slot.row.day is None or (ticket_type is not None and ticket_type.valid_days == ()):
         return True
@@ -152,7 +152,7 @@ def is_on_days_of(spec: EventSpec, ticket: str, slot: Slot) -> bool:
 
 
 def has_no_slot_left(spec: EventSpec, category: str, now_ms: int) -> bool:
-    """Whether the category needs a slot, and all of them are cancelled or have begun."""
+    """Whether the ticket type needs a slot, and all of them are cancelled or have begun."""
     items = [item for item in spec.programme if item.slots and category in item.slots.categories]
     return bool(items) and not any(
         slot.is_on_sale(now_ms) for item in items for slot in item_slots(spec, item)

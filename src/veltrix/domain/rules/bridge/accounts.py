@@ -42,7 +42,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.rules.legacy import methods, payers, refunds
 
 _SHARED_BY_TRANSFERS: Final = len(REGISTRATION) + 16
-"""A registration's id begins like that of the registration that its ticket was transferred from."""
+"""The length of the id prefix that a transferred ticket's registration shares with the original one."""
 _WITHOUT_SOURCE: Final = Money(MoneySource.BY_HAND, 0)
 """Stands for all money that was recorded before rules 6."""
 
@@ -55,12 +55,14 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
 
 
 def derive_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
-    """The account of a registration that has none, with these VAT rates."""
+    """Derive the account of a registration that has no stored one, using these VAT rates."""
     return _plain_account(registration, rates) or _full_account(registration, rates)
 
 
 def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account | None:
-    """A shortcut for lists and totals: most registrations are unpaid, or exactly paid by one payment."""
+    """Derive the account quickly if the registration is unpaid or exactly paid by one payment, else return
+    None.
+    """
     order, charged = order_of(registration), charged_order(registration)
     charges, total_minor = [], 0
     for ticket in registration.seats:
@@ -153,7 +155,10 @@ def _received_invoice(registration: Registration) -> bool:
 
 
 def charged_order(registration: Registration) -> str:
-    """Old rules put all seats of a registration on one invoice, which may be that of a booking."""
+    """Return the order to charge.
+
+    Old rules put all tickets on one invoice, which may be that of a booking.
+    """
     if registration.invoices:
         return order_of_invoice(registration, registration.invoices[-1])
     booking = registration.booking or registration.from_booking
@@ -161,7 +166,7 @@ def charged_order(registration: Registration) -> str:
 
 
 def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int, int]:
-    """What was promised for cancelled seats that did not record it, by seat."""
+    """Return the refunds that were promised but not stored for cancelled tickets, by ticket number."""
     percent = refunds.promised_for_gone(spec, registration)
     if not percent or registration.checked_in() or spec.sells_cards:
         return {}
@@ -185,7 +190,7 @@ def is_converted(registration: Registration, payment: ReceivedPayment) -> bool:
 
 
 def _by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
-    """The parts by payment id. What they lack of `total_minor` is money without a source."""
+    """Sum the parts by payment id. Any shortfall from `total_minor` counts as money without a source."""
     amounts = Counter[str]()
     for part in parts:
         amounts[_payment_id(registration, part)] += part.amount_minor
@@ -259,7 +264,7 @@ def _retainable_price_minor(ticket: Ticket) -> int:
 def _add_paying(
     books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
 ) -> None:
-    """Let money pay the charges: of the seats that it is known to have paid, then the others in turn."""
+    """Assign money to the charges: first of the tickets that it is known to have paid, then of the others."""
     tickets, unpaid = {ticket.number: ticket for ticket in registration.seats}, Counter(books.charges)
     claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 
@@ -285,31 +290,31 @@ def _add_paying(
 def _add_refundable(
     books: Bookkeeper, registration: Registration, order: str, undecided: Counter[str], owed: Counter[str]
 ) -> None:
-    """Put refundable money on the cancelled seats that it once paid for, as far as it can have."""
+    """Assign refundable money to the cancelled tickets, up to what each of them cost."""
     was_sold = registration.status not in (RegistrationStatus.EXPIRED, RegistrationStatus.WAITLISTED)
-    gone = [
+    cancelled = [
         ticket
         for ticket in reversed(registration.seats)
         if was_sold and (ticket.kept_minor is not UNSET or is_undecided(registration, ticket))
     ]
-    room = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in gone})
-    retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in gone})
+    room = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in cancelled})
+    retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in cancelled})
 
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
         for payment, amount_minor in amounts.items():
-            for seat, part_minor in in_turn(amount_minor, [*(limits & room).items(), (0, amount_minor)]):
-                books.post(Position(payment, pot, seat, order), part_minor)
-                limits[seat] -= part_minor
-                room[seat] -= part_minor
-                if seat and pot is Pot.UNDECIDED:
-                    books.charge(Claim(seat, order, pot), part_minor)
+            for number, part_minor in in_turn(amount_minor, [*(limits & room).items(), (0, amount_minor)]):
+                books.post(Position(payment, pot, number, order), part_minor)
+                limits[number] -= part_minor
+                room[number] -= part_minor
+                if number and pot is Pot.UNDECIDED:
+                    books.charge(Claim(number, order, pot), part_minor)
 
     add(Pot.UNDECIDED, undecided, retainable)
     for refund in list(books.refunds.values()):
         parts = []
         for part in refund.parts:
-            for seat, part_minor in in_turn(part.amount_minor, [*room.items(), (0, part.amount_minor)]):
-                parts.append(replace_fields(part, seat=seat, amount_minor=part_minor))
-                room[seat] -= part_minor
+            for number, part_minor in in_turn(part.amount_minor, [*room.items(), (0, part.amount_minor)]):
+                parts.append(replace_fields(part, seat=number, amount_minor=part_minor))
+                room[number] -= part_minor
         books.refunds[refund.id] = replace_fields(refund, parts=tuple(parts))
     add(Pot.OWED, owed, room.copy())

@@ -58,9 +58,9 @@ def for_old_rules(command: Command) -> Command:
         return replace(command, spec=command.spec.without_code_texts())
     if not isinstance(command, _TRANSLATED):
         return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
-    nothing = QuestionPayment(command.registration, "", answered=True)
+    no_op = QuestionPayment(command.registration, "", answered=True)
     if isinstance(command, SettleAccount):
-        return nothing
+        return no_op
     debit = RecordPayment(
         command.registration, command.person, -command.amount_minor, command.reference, command.source
     )
@@ -74,25 +74,25 @@ def for_old_rules(command: Command) -> Command:
     is_online = command.source is MoneySource.PROVIDER
     debit = replace(debit, practice=command.practice or UNSET)
     if isinstance(command, BeginRefund):
-        return replace(debit, accept_less=command.accept_less or UNSET) if is_online else nothing
+        return replace(debit, accept_less=command.accept_less or UNSET) if is_online else no_op
     if is_online and command.status is not RefundStatus.SENT:
         return replace(debit, amount_minor=command.amount_minor, refund_failed=True, told=UNSET)
-    return debit if not is_online and command.status is RefundStatus.SENT else nothing
+    return debit if not is_online and command.status is RefundStatus.SENT else no_op
 
 
 def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | ReversePayment | EndRefund:
     """The command that an old `RecordPayment` means."""
-    who, source = (command.registration, command.person), command.source or MoneySource.BY_HAND
+    subject, source = (command.registration, command.person), command.source or MoneySource.BY_HAND
     if command.refund_failed:
-        return EndRefund(*who, "", RefundStatus.FAILED, command.amount_minor, source, command.reference)
+        return EndRefund(*subject, "", RefundStatus.FAILED, command.amount_minor, source, command.reference)
     if command.amount_minor >= 0:
         return command
     amount_minor, reference = -command.amount_minor, command.reference
     if command.mistaken or command.moved:
         return ReversePayment(
-            *who, amount_minor, source, reference, bool(command.moved), bool(command.accept_less)
+            *subject, amount_minor, source, reference, bool(command.moved), bool(command.accept_less)
         )
     return RecordRefund(
-        *who, amount_minor, source, reference,
+        *subject, amount_minor, source, reference,
         accept_less=bool(command.accept_less), day=command.day or "", announced=bool(command.told),
     )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The lines that rules 10 put on an invoice. They follow from seats and money, not from charges."""
+"""Builds invoice lines as rules version 10 did: from tickets and payments instead of charges."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from veltrix.domain.rules_versions import Since
 
 
 def lines_by_old_rules(event: Event, registration: Registration, language: str) -> tuple[InvoiceLine, ...]:
-    """Without transferred seats. A cancelled seat counts only if it is on the registration's open invoice."""
+    """Return the invoice lines without transferred tickets.
+
+    A cancelled ticket is included only if it is on the registration's open invoice.
+    """
     lines = invoicing.invoice_lines(event, registration, language, Since.JOURNAL - 1)
     return invoicing.without_seats(lines, invoicing.passed_seats(registration))

@@ -40,7 +40,7 @@ _KIND_VERSIONS: Final[dict[type[Command], int]] = {
         for kind in LEGACY_RULES[version].steps
     },
 }
-"""The first version of each kind. Only the current rules know the others."""
+"""The first rules version of each command type. Types that are missing here need the current rules."""
 _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     Register: {
         "addons": 4, "guests": 4, "prices": 7, "invoice": 7, "booking": 7, "visit": 7, "lead_ms": 8,

@@ -1,4 +1,7 @@
-"""Rules for the steps of a draw: the list is fixed, the secret is revealed, and all are decided."""
+"""Rules for the steps of a draw: fix the list of entries, reveal the secret, and decide each entry.
+
+The beacon is a public source of randomness that publishes a signature in numbered rounds.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +83,11 @@ def fix_round(context: Context, body: FixRound) -> Decided:
 
 
 def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
-    """The time of an earlier step proves nothing: in an outage, a command is decided long after its time."""
+    """Record when the draw's list was published.
+
+    The time of an earlier step does not prove that, because during an outage a command is decided long after
+    its log time.
+    """
     draw = context.event.draw
     if draw is None or not draw.awaits_publication:
         return accepted()
@@ -89,7 +96,10 @@ def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
 
 
 def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
-    """Only the organizer may, because whoever gives up chooses between two results."""
+    """Continue without an overdue beacon round.
+
+    Only the organizer may, as this chooses between two results.
+    """
     draw = context.event.draw
     if draw is not None and draw.given_up_ms is not None:
         return accepted()
@@ -138,8 +148,8 @@ def is_drawing(event: Event, now_ms: int) -> bool:
     return is_revealed and event.has_pending_draw and now_ms < event.spec.ends_ms()
 
 
-def _decide_next(context: Context, most: int) -> Decided:
-    """The next entry wins seats, or joins the waitlist at its place whatever the limit."""
+def _decide_next(context: Context, max_entries: int) -> Decided:
+    """Decide the next entry: it wins seats, or joins the waitlist in drawn order even if that is full."""
     event, draw = context.event_state, context.event.draw
     assert draw is not None, "it is revealed"
     turn = event.entries.next_turn(draw)
@@ -161,7 +171,7 @@ def _decide_next(context: Context, most: int) -> Decided:
         outcome = EntryOutcome.WON if wins else EntryOutcome.WAITLISTED
     else:
         wins = wins_seats(event, need, turn.arrival)
-    following = partial(_decide_next, context, most - 1) if most > 1 else None
+    following = partial(_decide_next, context, max_entries - 1) if max_entries > 1 else None
     if entry.withdrew_late:  # what it has won goes to the waitlist after the draw
         (ended,) = cancel(context, Cancel(before.id)).facts
         assert ended.registration is not None

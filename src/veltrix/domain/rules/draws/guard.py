@@ -1,4 +1,4 @@
-"""What any command may do to a listed entry of a draw that proves its winners.
+"""Restricts how commands may change the listed entries of a draw whose winners are publicly verifiable.
 
 The guard reads facts instead of commands, so a new rule cannot bypass it.
 """
@@ -57,7 +57,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
 
 
 def _defer_withdrawal(context: Context, registration: Registration, entry: Entry) -> Decided:
-    """The entry keeps its turn, so that whoever has its link cannot make another entry win."""
+    """Postpone a withdrawal until the entry's turn, so that withdrawing cannot make another entry win."""
     if entry.withdrew_late:
         return accepted()
     after = next_version(context, registration, entry=replace(entry, withdrew_late=True))
@@ -65,7 +65,11 @@ def _defer_withdrawal(context: Context, registration: Registration, entry: Entry
 
 
 def _removal(context: Context, before: Registration, after: Registration) -> Removal | None:
-    """Another address or other tickets can take an entrant's chance as well as a cancellation can."""
+    """Return the removal to publish, if any.
+
+    A changed address or tickets changed by the organizer count too, because they can also cost an entrant
+    their chance.
+    """
     if after.status is RegistrationStatus.UNVERIFIED:
         return Removal.CHANGED
     if after.status is not RegistrationStatus.ENTERED:
@@ -96,9 +100,9 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
 
 
 def _content(registration: Registration) -> tuple[object, ...]:
-    """Who enters, and for what. Money may still be recorded."""
-    seats = [(ticket.category, ticket.box) for ticket in registration.active_seats()]
-    return registration.person, registration.holder, registration.box, seats
+    """Return the fields that are locked once entries close: the entrant and the tickets, but not payments."""
+    tickets = [(ticket.category, ticket.box) for ticket in registration.active_seats()]
+    return registration.person, registration.holder, registration.box, tickets
 
 
 def _tickets(registration: Registration) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The rule for an entry whose contact has confirmed their address."""
+"""The rule for a draw entry whose contact has confirmed their e-mail address."""
 
 from __future__ import annotations
 
@@ -26,10 +26,12 @@ from veltrix.domain.rules.lookup import find_any_registration, next_version, not
 
 
 def verify_entry(context: Context, body: VerifyEntry) -> Decided:
-    """Put the entry on the list, or behind it if that is closed. After the draw it is a newcomer.
+    """Add the entry to the draw's list, or queue it behind a closed list.
 
-    What depends on other registrations is checked only now, so that nobody can use up or probe what belongs
-    to an address that is not theirs. A refusal for such a reason ends the entry.
+    After the draw it is a new order.
+
+    Limits that depend on other registrations are checked only now, so that nobody can use up or probe the
+    allowance of somebody else's address. Such a refusal cancels the entry.
     """
     registration = find_any_registration(context, body.registration)
     if isinstance(registration, Decided):
@@ -70,7 +72,10 @@ def _enter(context: Context, body: VerifyEntry, registration: Registration) -> D
 
 
 def _outdated_refusal(context: Context, registration: Registration) -> Decided | None:
-    """Why a newcomer could no longer order these tickets. Unverified entries never expire."""
+    """Refuse if these tickets can no longer be ordered.
+
+    Unverified entries never expire, so they may be old.
+    """
     spec, event_code = context.event.spec, registration.access_code
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")

@@ -1,4 +1,7 @@
-"""Gives tickets their spots just before a fact is applied, so that no other rule needs to know the hall."""
+"""Assigns reserved seats just before a fact is applied, so that no other rule needs the seating plan.
+
+`Ticket.spot` holds the key of a ticket's seat, and `Registration.seats` holds the tickets.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +15,18 @@ from veltrix.domain.state import EventState
 
 
 def note_wishes(event: EventState, new: Registration, wishes: Sequence[str | None]) -> None:
-    """Until a ticket is seated, its `spot` is a wish. Wishes that the plan lacks are dropped."""
+    """Store each requested seat in `Ticket.spot` until seats are assigned. Unknown seats are ignored."""
     for ticket, wish in zip(new.tickets(), wishes, strict=False):
         if wish and event.occupancy and wish in event.occupancy.hall.spots:
             ticket.spot = wish
 
 
 def assign_spots(event: EventState, before: Registration | None, after: Registration) -> None:
-    """A seated ticket keeps its spot while it stays in that pool. The other tickets are seated together.
+    """Assign adjacent seats to the tickets that need one.
 
-    Kept spots come from `before`, because a rule may build several facts before the first one is applied.
+    A ticket keeps its seat while its pool is unchanged.
+
+    Kept seats come from `before`, because a rule may build several facts before the first one is applied.
     """
     if after.status not in SEATED:
         return

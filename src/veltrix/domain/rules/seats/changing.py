@@ -1,4 +1,7 @@
-"""The rule for choosing other spots."""
+"""The rule for changing reserved seats.
+
+The command has ticket numbers in `seats` and seat keys in `spots`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from veltrix.domain.rules.lookup import find_active_registration, next_version
 
 
 def change_spots(context: Context, body: ChangeSeats) -> Decided:
-    """The named tickets may take each other's spots. Prices, codes and deadlines stay."""
+    """Move tickets to other seats, which may be each other's. Prices, codes and deadlines are unchanged."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration

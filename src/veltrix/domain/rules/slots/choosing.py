@@ -1,4 +1,4 @@
-"""Decides which time slot a new or moved seat asks for, and whether that slot is offered."""
+"""Decides which time slot a new or moved ticket asks for, and whether that slot is offered."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, fin
 def chosen_slot(
     context: Context, category: str, wanted: str | UnsetType | None, assigns_to: int = 0
 ) -> str | Decided | None:
-    """The key of the seat's slot; None if its category has no slots. A category's only slot is implied.
+    """Return the key of the ticket's slot, or None if its type has none. A type's only slot is implied.
 
     A party of `assigns_to` tickets that names no slot gets the earliest one that has room and is not over.
     """
@@ -47,12 +47,15 @@ def _is_offered(context: Context, slot: Slot) -> bool:
 
 
 def with_chosen_slots(context: Context, body: Register) -> Register | Decided:
-    """The command with the slot of every seat. Tickets from the door, a list or a pass are assigned one."""
+    """Return the command with every slot filled in.
+
+    Tickets from the door, an import or a pass get a default.
+    """
     party = len(body.categories) if not context.by_registrant or body.visit is not UNSET else 0
-    seats = [(key, party) for key in body.categories] + [(addon.category, 0) for addon in body.addons or ()]
+    items = [(key, party) for key in body.categories] + [(addon.category, 0) for addon in body.addons or ()]
     wanted, slots = iter(body.slots or ()), []
-    for category, assigns_to in seats:
-        slot = chosen_slot(context, category, next(wanted, None), assigns_to)
+    for type_key, assigns_to in items:
+        slot = chosen_slot(context, type_key, next(wanted, None), assigns_to)
         if isinstance(slot, Decided):
             return slot
         slots.append(slot)
@@ -60,7 +63,7 @@ def with_chosen_slots(context: Context, body: Register) -> Register | Decided:
 
 
 def ordered_slot(body: Register, index: int) -> str | UnsetType:
-    """Add-ons are counted after the tickets."""
+    """Return the slot of the ordered item at `index`, counting tickets first and then add-ons."""
     return UNSET if body.slots is UNSET else body.slots[index] or UNSET
 
 
@@ -69,7 +72,7 @@ def ticket_kinds(body: Register) -> tuple[str, ...]:
 
 
 def slot_conflict(spec: EventSpec, ticket: str, other_keys: Sequence[str], slot: Slot) -> str | None:
-    """Why a ticket of this category, whose add-ons have these other slots, cannot have this one."""
+    """Why a ticket of this type, whose add-ons have these other slots, cannot have this one."""
     if len(other_keys) >= limits.TIMED_ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.TIMED_ADDONS_PER_TICKET_MAX} slots"
     if not is_on_days_of(spec, ticket, slot):
