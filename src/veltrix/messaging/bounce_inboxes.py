@@ -24,7 +24,11 @@ _KIND: Final = DOCUMENT_KINDS[WorkKind.BOUNCES]
 
 
 class Inbox(msgspec.Struct):
-    """`login` names the inbox that `position` belongs to. `fault`: why it could not be read the last time."""
+    """The polling state of an IMAP inbox.
+
+    `login` identifies the inbox that `position` belongs to, and `fault` is the reason why the last read
+    failed.
+    """
 
     login: str = ""
     position: InboxPosition = InboxPosition()
@@ -49,7 +53,7 @@ class BounceInboxes:
         self.work = DueWork(WorkKind.BOUNCES, self._records, self._read, retries)
 
     async def watch(self, organizer: str) -> None:
-        """Read the inbox of the organizer's account now, and from then on."""
+        """Start polling the inbox of the organizer's mail account."""
         now_ms = self._clock.now_ms()
         await self._records.update(
             organizer,

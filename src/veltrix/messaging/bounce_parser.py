@@ -131,8 +131,10 @@ def parse_bounce_report(raw: bytes) -> BounceReport:
 
 
 def _standard_report(parts: list[_Part]) -> BounceReport | None:
-    """What the machine-readable part says. An address that forwards to several recipients has failed, or is
-    missing, only if that is so for each recipient."""
+    """Parse the machine-readable part of a report, if there is one.
+
+    An address that forwards to several recipients counts as failed or nonexistent only if all of them do.
+    """
     for part in parts:
         blocks = _field_groups(part) if part.kind in (_FEEDBACK, *_STATUS_TYPES) else []
         if part.kind == _FEEDBACK:
@@ -156,7 +158,10 @@ def _recipient_report(block: Message) -> BounceReport:
 
 
 def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport | None:
-    """What a notice says in its own words, above the mail that it quotes; None for an automatic reply."""
+    """Classify a free-form failure notice by the text above the quoted mail.
+
+    Return None for an automatic reply.
+    """
     body = next((_decode(part) for part in parts if part.kind.startswith(("text/", "multipart/"))), b"")
     text = " ".join(_QUOTED_MAIL.split(body[: limits.REPORT_TEXT_MAX_CHARS].decode("latin-1"))[0].split())
     is_receipt = any("disposition-notification" in part.kind for part in parts)
@@ -177,8 +182,8 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
 
 def _failure(refusal: str) -> BounceReport:
     cause = cause_of(refusal)
-    said = Said.HARD if cause is Cause.NO_MAILBOX else Said.SOFT
-    return BounceReport(said, status_of(refusal), has_failed=True, is_over_limit=cause is Cause.SENDING_LIMIT)
+    kind = Said.HARD if cause is Cause.NO_MAILBOX else Said.SOFT
+    return BounceReport(kind, status_of(refusal), has_failed=True, is_over_limit=cause is Cause.SENDING_LIMIT)
 
 
 def _field_groups(part: _Part) -> list[Message]:
@@ -190,7 +195,7 @@ def _field_groups(part: _Part) -> list[Message]:
 
 
 def _leaves(part: _Part, depth: int) -> Iterator[_Part]:
-    """The first few parts that are not split further. A part whose boundary never occurs stays whole."""
+    """Yield a limited number of leaf MIME parts. A multipart whose boundary never occurs counts as a leaf."""
     pieces = []
     if depth and part.kind.startswith("multipart/") and (boundary := _boundary(part.headers)):
         delimiter = re.escape(b"\n--" + boundary) + rb"(?:--)?[ \t]*(?:\n|$)"
@@ -236,8 +241,10 @@ def _content_type(headers: Message) -> str:
 
 
 def _boundary(headers: Message) -> bytes:
-    """Empty if it is missing or invalid. The header is shortened first: the standard library takes quadratic
-    time."""
+    """Return the MIME boundary, or b"" if it is missing or invalid.
+
+    The header is truncated first, because the standard library parses it in quadratic time.
+    """
     short = Message()
     short["content-type"] = _header(headers, "content-type")
     value = short.get_param("boundary")

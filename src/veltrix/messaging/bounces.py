@@ -158,7 +158,10 @@ class BounceHandler:
         return AdminAction(kind, notice.organizer, self.clock.now_ms(), wanted, detail, request=request)
 
     async def _find_delivery(self, report: BounceReport, organizer: str | None) -> Delivery:
-        """What the report is about. Tokens are signed, and ids cannot be guessed. Raises `Problem`."""
+        """Return the delivery that the report refers to, or raise `Problem`.
+
+        The reference can be trusted because tokens are signed and ids cannot be guessed.
+        """
         token_ids = [self.signer.read_bounce(token) for token in report.tokens[:_REFERENCES_MAX]]
         ids = [notice_id for notice_id in token_ids if notice_id is not None] or list(
             report.notices[:_REFERENCES_MAX]
@@ -182,7 +185,10 @@ class BounceHandler:
         return True
 
     async def _address_hash(self, notice: Notice) -> str | None:
-        """None for a mail to a member, or if the person was erased or the registration transferred since."""
+        """Return the hash of the address that the notice was sent to.
+
+        Return None for a mail to a member, or if the person was erased or the registration transferred since.
+        """
         if notice.kind in (NoticeKind.SIGN_IN, NoticeKind.INVITATION):
             return None
         if notice.is_direct:
@@ -193,17 +199,20 @@ class BounceHandler:
         registration = await self.queries.registration(notice.registration)
         if registration is None:
             return None
-        boxes = [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
-        box = next((candidate for candidate in boxes if candidate.key_id == notice.key_id), None)
-        if box is None and registration.person == notice.recipient:
-            box = registration.box  # changed since, by the same person
-        if box is None:
+        payloads = [
+            registration.box,
+            *(ticket.box for ticket in registration.seats if ticket.box is not None),
+        ]
+        payload = next((candidate for candidate in payloads if candidate.key_id == notice.key_id), None)
+        if payload is None and registration.person == notice.recipient:
+            payload = registration.box  # changed since, by the same person
+        if payload is None:
             return None
-        keys = await self.vault.keys([box.key_id])
+        keys = await self.vault.keys([payload.key_id])
         try:
-            person = decrypt_payload(box, notice.event, keys.get(box.key_id))
+            person = decrypt_payload(payload, notice.event, keys.get(payload.key_id))
         except DecryptionError as error:
-            _log.error("box_broken", key=box.key_id, error=str(error))
+            _log.error("box_broken", key=payload.key_id, error=str(error))
             return None
         email = None if person is None else canonical_email(person.email)
         return None if email is None else self.hashes.of(notice.organizer, email)

@@ -131,7 +131,10 @@ class ChangeListOperations:
         return ChangePage(items, resume_cursor if upcoming else None, resume_cursor, registrations)
 
     async def _published_seq(self, partition: int, *, strong: bool) -> int:
-        """The last published fact, which no failover undoes. A strong read waits for all committed ones."""
+        """Return the sequence number of the last published fact, which no failover undoes.
+
+        A strong read waits until all committed facts are published.
+        """
         first_head = head = await self._queries.head(partition)
         try:
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
@@ -143,7 +146,10 @@ class ChangeListOperations:
         return head.relayed_seq if head else 0
 
     async def _start(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> FeedPosition:
-        """Where the page begins. A restore reuses positions, so it invalidates all cursors."""
+        """Return the position at which the page begins.
+
+        A restore reuses positions, so it invalidates all cursors.
+        """
         restore = await self._restores.last()
         history = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
         if query.get("cursor"):
@@ -179,7 +185,10 @@ class ChangeListOperations:
     async def _fact_entries(
         self, organizer: str, cursor: FeedPosition, partition: int, last_seq: int, limit: int
     ) -> AsyncIterator[_Entry]:
-        """Reads double in size, so that a partition costs in proportion to its share of the page."""
+        """Yield a partition's entries after the cursor.
+
+        The read size doubles, so that a partition's cost is proportional to its share of the page.
+        """
         source, base_url = _FIRST_PARTITION + partition, self._links.base_url
         seq, size = cursor.last_seq(source) // _POSITIONS_PER_FACT, 2
         while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
@@ -198,7 +207,7 @@ class ChangeListOperations:
             seq, size = facts[-1].seq, min(2 * size, limit)
 
     async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:
-        """The registrations of these changes as lists and exports have them, without deleted ones."""
+        """Return the registrations that these changes refer to, except for deleted ones."""
         by_event = defaultdict[str, list[Registration]](list)
         for registration_id in sorted(
             {change.data.registration.id for change in changes if change.data.registration}

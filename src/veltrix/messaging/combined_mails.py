@@ -1,7 +1,8 @@
-"""The one mail a day that replaces a mailbox's ticket mails beyond its limit (`commands/mail_limit.py`).
+"""Sends the combined mail: one mail a day with a link to all tickets, which replaces further ticket mails
+once a mailbox exceeds its limit (`commands/mail_limit.py`).
 
-It shows nothing that a visitor has typed. Its link is for one organizer, who may be able to read what their
-mail account sends.
+The mail contains no visitor input. Its link covers only one organizer's tickets, because organizers may be
+able to read what their mail account sends.
 """
 
 from __future__ import annotations
@@ -56,10 +57,12 @@ class CombinedMails:
     mailer: DirectMailer
 
     async def send(self, organizer: str, event: str, person: Person) -> None:
-        """The mail goes to the address without its `+tag`, so a stranger cannot choose who gets the link."""
+        """Send the combined mail to the address without its `+tag`, so that a stranger cannot choose who
+        gets the link.
+        """
         mailbox, now_ms = mailbox_of(person.email), self.ports.clock.now_ms()
-        trouble = await self.deliverability.mail_trouble(organizer, mailbox)
-        if trouble in (DeliveryProblem.RETURNED, DeliveryProblem.OFF):
+        problem = await self.deliverability.mail_trouble(organizer, mailbox)
+        if problem in (DeliveryProblem.RETURNED, DeliveryProblem.OFF):
             return
         proof = MailboxProof(organizer, person.email, now_ms + limits.COMBINED_MAIL_DAYS * limits.DAY_MS)
         token = encrypt_token(
@@ -76,7 +79,7 @@ class CombinedMails:
         )
 
     def verify(self, token: str) -> MailboxProof:
-        """Raises `Problem` tickets_link_over."""
+        """Decrypt a link's token. Raises `Problem` tickets_link_over if it is invalid or expired."""
         proof = decrypt_token(token, _decoder, self.secret_key, _PURPOSE, _PURPOSE)
         if proof is None or proof.until_ms <= self.ports.clock.now_ms():
             raise Problem("tickets_link_over")

@@ -26,7 +26,7 @@ class DeliveryProblem(StrEnum):
 
 
 class DeliverabilityChecker:
-    """Batches the lookups of concurrent requests."""
+    """Checks addresses for bounces and suppressions, batching the lookups of concurrent requests."""
 
     def __init__(self, states: MailStates, signer: Signer, notification: NotificationPorts) -> None:
         self._states = states
@@ -53,8 +53,9 @@ class DeliverabilityChecker:
         return recipient in await asyncio.shield(self._lookup)
 
     async def _load_blocked(self) -> set[tuple[str, str]]:
-        """Return the suppressed or bounced (organizer, address hash) pairs of a batch. It takes in further
-        checks while the batch before it is read."""
+        """Return the suppressed or bounced (organizer, address hash) pairs of the pending batch, which
+        keeps growing while the previous batch is read.
+        """
         async with self._reading:
             batch, self._pending, self._lookup = list(self._pending), {}, None
             suppressed = await self._notification.notification_settings.suppressed(batch)
@@ -62,7 +63,7 @@ class DeliverabilityChecker:
         return bounced | {recipient for recipient, stopped in suppressed.items() if EVERY_CATEGORY in stopped}
 
     async def mail_trouble(self, organizer: str, email: str) -> DeliveryProblem:
-        """What is wrong with an organizer's mail to this address."""
+        """Return the reason, if any, why the organizer's mail does not reach this address."""
         if await self._states.of(organizer) is not MailState.WORKING:
             return DeliveryProblem.UNSENT
         addresses = email_hashes(self._signer, organizer, email)

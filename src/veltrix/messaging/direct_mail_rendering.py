@@ -17,7 +17,9 @@ _OPTIONAL: Final = ("url", "card", "amount", "amount_label")
 
 @dataclass(frozen=True)
 class DirectMail:
-    """Each kind of mail is a subclass. Its fields are the variables of its template, with amounts and times
+    """The base class of direct mails, with one subclass per kind.
+
+    A subclass's fields are the variables of its template, with amounts and times
     already formatted in `language`. The entries of `calendar` are attached, and the branding is that of
     `event`, if there is one. A mail that `replaces` a notice uses the organizer's text for that notice.
 
@@ -41,7 +43,10 @@ def render_mail(
     base_url: str = "",
     layout: str = "mail.{}.j2",
 ) -> Letter:
-    """`name` is the recipient's, and may be empty. The images of `branding` are below `base_url`."""
+    """Render a direct mail for the recipient called `name`, which may be empty.
+
+    Branding images are linked under `base_url`.
+    """
     values = branding_values(branding, base_url, with_cover=mail.kind.spec.layout.cover) | vars(mail)
     values |= {attribute: getattr(mail, attribute, "") for attribute in _OPTIONAL}
     values["name"] = name

@@ -1,5 +1,7 @@
-"""Sends direct mails: those that no fact causes. They are rendered here, and stored as encrypted admin
-actions from which notification delivers them."""
+"""Sends direct mails: mails that a feature sends itself, without a fact in the ledger.
+
+They are rendered here and queued as encrypted admin actions for the notification service.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +71,7 @@ class DirectMailer:
         """Queue a mail in an organizer's name, with their contact and imprint. Erasing the recipient also
         deletes it, and so does erasing the person with the address `by`, who asked for it.
 
-        `once` is an idempotency key for this address. The mail keeps its place among those about `order`.
+        `once` is an idempotency key for this address. Mails about the same `order` are sent in sequence.
         Returns the mail's number for `status`, or None if it cannot be sent.
         """
         if mailable_email(email) is None:
@@ -86,21 +88,25 @@ class DirectMailer:
     ) -> None:
         """Queue a mail in Veltrix's name. Removing the member also deletes it."""
         if mailable_email(email) is not None:
-            written, request = self._write(render_mail(mail, name), email), once and f"{once} {member.id}"
-            action = self._action(member.organizer, mail.kind, written, member.address, request)
+            encoded, request = self._write(render_mail(mail, name), email), once and f"{once} {member.id}"
+            action = self._action(member.organizer, mail.kind, encoded, member.address, request)
             await self._notification.notification_settings.add_action(action)
 
     async def compose(self, organizer: str, email: str, mail: DirectMail, sender: str) -> Mail:
-        """A mail in an organizer's name to a valid address, for a caller who sends it."""
+        """Build a mail in an organizer's name without queueing it. `email` must be valid."""
         return self._write(replace(await self._render(organizer, mail, ""), sender=sender), email)
 
     async def prepare(
         self, organizer: str, email: str, name: str, mail: DirectMail, once: str
     ) -> AdminAction:
-        """Like `send` to a valid address, for a caller who stores many mails in one transaction."""
-        written = self._write(await self._render(organizer, mail, name), email)
+        """Build a mail's admin action without storing it, so that the caller can store many in one
+        transaction.
+
+        `email` must be valid.
+        """
+        encoded = self._write(await self._render(organizer, mail, name), email)
         address = email_hashes(self._signer, organizer, email)[0]
-        return self._action(organizer, mail.kind, written, address, once and f"{once} {organizer} {address}")
+        return self._action(organizer, mail.kind, encoded, address, once and f"{once} {organizer} {address}")
 
     def _write(self, letter: Letter, email: str) -> Mail:
         recipient, previews = mailable_email(email), self._notification.previews
@@ -112,8 +118,10 @@ class DirectMailer:
     def _action(
         self, organizer: str, kind: NoticeKind, mail: Mail, address: str, request: str
     ) -> AdminAction:
-        """Erasure finds the mail by the keyed hash `address`. No second mail is stored for the same
-        `request`, unless that is empty."""
+        """Build the admin action that holds an encrypted mail.
+
+        Erasure finds the mail by the keyed hash `address`. A non-empty `request` is an idempotency key.
+        """
         encrypted = encrypt_secret(
             msgspec.msgpack.encode((mail.recipient, mail.content)),
             self._notification.secret_key,
@@ -136,8 +144,8 @@ class DirectMailer:
         if mail.replaces and (
             templates := await self._notification.notification_settings.templates(organizer)
         ):
-            seats = render_mail(mail, name, branding, self._base_url, "booked_dates.{}.j2")
-            if letter := self._notification.previews.customized(seats, mail.replaces, templates):
+            booked_dates = render_mail(mail, name, branding, self._base_url, "booked_dates.{}.j2")
+            if letter := self._notification.previews.customized(booked_dates, mail.replaces, templates):
                 return letter
         return render_mail(mail, name, branding, self._base_url)
 

@@ -94,20 +94,20 @@ class FactFeedOperations:
         if len(position.seqs) > partitions:
             raise Problem("bad_cursor")
         items: list[CloudEvent] = []
-        more, scanned, first_partition = False, 0, position.turn
+        has_next_page, scanned, first_partition = False, 0, position.turn
         position.turn = (first_partition + 1) % partitions
         for step in range(partitions):
             partition = (first_partition + step) % partitions
             if len(items) >= limit or scanned >= limits.FACTS_SCANNED_MAX:
-                position.turn, more = partition, True
+                position.turn, has_next_page = partition, True
                 break
-            read_count, has_more = await self._read_partition(
+            read_count, partition_has_more = await self._read_partition(
                 request, partition, position, items, limit, scanned
             )
             scanned += read_count
-            more = more or has_more
+            has_next_page = has_next_page or partition_has_more
         after = encode_feed_cursor(position)
-        return FactPage(items, after, more, after if more else None)
+        return FactPage(items, after, has_next_page, after if has_next_page else None)
 
     async def _read_partition(
         self,

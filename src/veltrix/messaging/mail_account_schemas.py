@@ -35,7 +35,7 @@ _IMAP_PORTS: Final = {MailSecurity.TLS: 993, MailSecurity.STARTTLS: 143, MailSec
 _PROVIDERS: Final = {
     r"smtp\.(gmail|googlemail)\.com": MailBudget(per_day=500),
     r"smtp\.office365\.com": MailBudget(per_minute=30, per_day=10_000),
-    r"smtp\.(ionos\.[a-z.]+|1und1\.de)": MailBudget(per_hour=50),  # that of new mailboxes
+    r"smtp\.(ionos\.[a-z.]+|1und1\.de)": MailBudget(per_hour=50),  # the limit of new mailboxes
     r"smtp\.(biz)?mail\.yahoo\.com": MailBudget(per_day=500),
     r"smtp\.mail\.me\.com": MailBudget(per_day=1_000),
     r"ssl0\.ovh\.net|smtp\.mail\.ovh\.net": MailBudget(per_hour=200),
@@ -111,7 +111,10 @@ def account_out(account: MailAccount) -> MailAccountOut:
 def parse_account(
     body: MailAccountIn, stored: MailAccount | None, private_domains: tuple[str, ...]
 ) -> MailAccount:
-    """Raises `Problem`."""
+    """Validate a request body and build the account, with defaults from the `stored` one.
+
+    Raises `Problem`.
+    """
     host, port, security = _parse_server(body, _SMTP_PORTS)
     imap = ImapServer(*_parse_server(body.imap, _IMAP_PORTS)) if body.imap else None
     app = body.microsoft and MicrosoftApp(body.microsoft.tenant.strip(), body.microsoft.client_id.strip())
@@ -141,17 +144,22 @@ def parse_account(
     )
 
 
-def _parse_budget(given: SendingLimits | None, host: str, stored: MailAccount | None) -> MailBudget:
-    if given is None and stored and stored.host == host:
+def _parse_budget(requested: SendingLimits | None, host: str, stored: MailAccount | None) -> MailBudget:
+    if requested is None and stored and stored.host == host:
         return stored.budget
-    known = next((budget for name, budget in _PROVIDERS.items() if re.fullmatch(name, host)), UNLIMITED)
-    return replace(known, **msgspec.to_builtins(given or {}))
+    provider_budget = next(
+        (budget for name, budget in _PROVIDERS.items() if re.fullmatch(name, host)), UNLIMITED
+    )
+    return replace(provider_budget, **msgspec.to_builtins(requested or {}))
 
 
 def _parse_server(
     body: MailAccountIn | ImapIn, ports: dict[MailSecurity, int]
 ) -> tuple[str, int, MailSecurity]:
-    """`ports` begins with the usual encryption, and then has the other one."""
+    """Return the host, port and encryption with defaults applied.
+
+    `ports` lists the default encryption first and the alternative second.
+    """
     usual, other, _ = ports
     security = body.security
     if security is UNSET:

@@ -227,7 +227,10 @@ class MailAccountOperations:
         return account
 
     async def _check(self, organizer: str, account: MailAccount, mail: Mail | None = None) -> None:
-        """One at a time for each organizer, because a server can make it take long."""
+        """Test the account against its servers, and raise `Problem` on failure.
+
+        Only one check per organizer runs at a time, because servers can be slow.
+        """
         if organizer in self._checking:
             raise Problem("too_many_requests").retry_after(limits.MAIL_ACCOUNT_CHECK_S)
         self._checking.add(organizer)
@@ -242,7 +245,7 @@ class MailAccountOperations:
             self._checking.remove(organizer)
 
     async def _resume(self, request: HttpRequest) -> None:
-        """Have notification close the account's circuit breaker, and move waiting mails to their new way."""
+        """Ask the notification service to close the account's circuit breaker and reroute queued mails."""
         key = request.organizer_key
         target = account_target(key.organizer)
         action = AdminAction(

@@ -21,14 +21,14 @@ class MailBacklog:
         self._accounts = accounts
 
     async def route(self, organizer: str) -> tuple[str, MailBudget]:
-        """The target that the organizer's mail goes through, and its budget."""
+        """Return the name and sending budget of the mail account or server that the organizer uses."""
         account = await self._accounts.find(organizer)
         if account is None:
             return EMAIL, self._notification.mail_budget
         return account_target(organizer), account.budget
 
     async def is_over_limit(self, organizer: str) -> bool:
-        """Whether the budget delays the organizer's mail for long, and not only bulk mail."""
+        """Return whether the sending budget causes long delays even for the organizer's non-bulk mail."""
         target, budget = await self.route(organizer)
         deliveries, now_ms = self._notification.deliveries, self._clock.now_ms()
         if not budget or OVER_BUDGET not in await deliveries.pending_details(target, organizer):
@@ -37,8 +37,11 @@ class MailBacklog:
         return budget.delays_long(usage, await deliveries.over_budget(target), now_ms)
 
     async def wait_ms(self, organizer: str, last_action: int) -> int:
-        """When to ask again. 0 if this admin action is carried out, and no mail in the organizer's queue is
-        overdue or waits for the budget."""
+        """Return how long a job should wait before it checks again.
+
+        Return 0 if the admin action `last_action` is done, and no mail in the organizer's queue is overdue or
+        waiting for the budget.
+        """
         if (await self._notification.carried_out.progress()).seq < last_action:
             return _OVERDUE_MS
         target, budget = await self.route(organizer)

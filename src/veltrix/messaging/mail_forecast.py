@@ -1,4 +1,4 @@
-"""The API operation that says when bulk mail will have left within the account's budget."""
+"""The API operation that estimates when all bulk mail will be sent, given the account's sending limits."""
 
 from __future__ import annotations
 
@@ -61,15 +61,15 @@ class MailForecastOperations:
         returns="The estimate",
     )
     async def forecast(self, organizer: str, query: Query) -> MailForecast:
-        more = query.get("mails", "0")
-        if not re.fullmatch(r"[0-9]{1,9}", more) or int(more) > limits.MAIL_BUDGET_MAX:
+        additional = query.get("mails", "0")
+        if not re.fullmatch(r"[0-9]{1,9}", additional) or int(additional) > limits.MAIL_BUDGET_MAX:
             raise invalid_query("mails", "out_of_range", expected=f"0 to {limits.MAIL_BUDGET_MAX}")
         priority = {"true": Priority.BULK, "false": Priority.NORMAL}.get(query.get("bulk", "true"))
         if priority is None:
             raise invalid_query("bulk", "wrong_value", expected="true, false")
         target, budget = await self._backlog.route(organizer)
         due_ms = now_ms = self._clock.now_ms()
-        if budget and (mails := int(more) + await self._waiting(organizer, target, priority)):
+        if budget and (mails := int(additional) + await self._waiting(organizer, target, priority)):
             usage, _ = await self._store.mail_usage(target)
             due_ms = min(
                 budget.due_ms(usage, priority, now_ms, mails - 1), now_ms + limits.MAIL_FORECAST_MAX_MS

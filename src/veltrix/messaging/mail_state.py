@@ -1,4 +1,6 @@
-"""Whether an organizer's mail works. Pages and operations ask only here."""
+"""Determines, for all pages and API operations, whether an organizer's mail is working, failing or not set
+up.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from veltrix.records.mail_accounts import MailAccountStore
 _SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b|bounce: ")  # a detail such as "RCPT: 450 4.7.1"
 
 ANYBODY: Final = ""
-"""Instead of an organizer, on pages that belong to none: mail works if it does for any."""
+"""A placeholder for pages that belong to no organizer. Its mail works if any organizer's mail does."""
 
 
 class MailStates:
@@ -36,7 +38,10 @@ class MailStates:
         self._cache = FallbackCache(self._read, clock, limits.MAIL_STATE_FRESH_S, limits.BRANDINGS_CACHED)
 
     async def of(self, organizer: str) -> MailState:
-        """The state about `limits.MAIL_STATE_FRESH_S` ago, or the last known one while it cannot be read."""
+        """Return the organizer's mail state, cached for about `limits.MAIL_STATE_FRESH_S`.
+
+        While it cannot be read, return the last known state.
+        """
         try:
             return await self._cache.get(organizer)
         except PortError:
@@ -56,7 +61,10 @@ class MailStates:
         return MailState.FAILING if is_paused else MailState.WORKING
 
     async def count_deferred(self, organizer: str) -> int:
-        """Mails that the server has refused and that will be retried. A few do not change the state."""
+        """Count the mails that the server has refused and that will be retried.
+
+        A few such mails do not change the mail state.
+        """
         target = account_target(organizer) if await self.has_account(organizer) else EMAIL
         details = await self._notification.deliveries.pending_details(target, organizer)
         return sum(count for detail, count in details.items() if _SERVER_RESPONSE.match(detail))

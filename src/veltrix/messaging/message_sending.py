@@ -69,9 +69,12 @@ class MessageParams(msgspec.Struct):
 
 
 class MessageProgress(msgspec.Struct, omit_defaults=True):
-    """`polls` counts the waits for the message to be saved. `portion` is the size of the next batch,
+    """The stored progress of a sending job.
+
+    `polls` counts the waits for the message to be saved. `portion` is the size of the next batch,
     `last_arrival` the arrival number of the last recipient, and `last_action` the number of the admin action
-    that queued the last batch. `event_index` counts the earlier events that are finished."""
+    that queued the last batch. `event_index` counts the finished past events.
+    """
 
     polls: int = msgspec.field(default=0, name="looks")
     portion: int = 0
@@ -131,7 +134,7 @@ class MessageSender:
         """Stop the job and delete the queued text of a message that was stopped or rescheduled."""
         message = record.value
         if message.job:
-            with suppress(Problem):  # it ended long ago
+            with suppress(Problem):  # the job ended long ago
                 await self._jobs.stop(record.document.organizer, message.job)
         if message.number:
             await self._notification.notification_settings.forget_payload(message.number)
@@ -192,7 +195,7 @@ class MessageSender:
         obsolete."""
         message, now_ms = record.value, self._ports.clock.now_ms()
         send = message.body.send
-        assert send is not None, "it has a time"
+        assert send is not None, "a scheduled message has a sending time"
         reason = _stop_reason(message, event, now_ms)
         if reason:
             stopped = msgspec.structs.replace(
@@ -431,5 +434,5 @@ def _stop_reason(message: Message, event: Event, now_ms: int) -> str:
 
 
 def _recipients_of(addressees: Sequence[Addressee]) -> list[str]:
-    """Their keyed hashes, or the key ids of holders without a hash."""
+    """Return each addressee's keyed hash, or the key id of a holder without a hash."""
     return [addressee.recipient or addressee.key_id for addressee in addressees]

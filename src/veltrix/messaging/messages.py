@@ -146,9 +146,9 @@ class MessageOperations:
             message = await self._validate_and_schedule(
                 request, entry, message_id, Message(body, 0, body_hash)
             )
-            most = limits.MESSAGES_PER_EVENT_MAX
-            if len(await self._records.page(event.organizer, most, event=event.id)) == most:
-                raise Problem("too_many_messages", params={"most": most})
+            limit = limits.MESSAGES_PER_EVENT_MAX
+            if len(await self._records.page(event.organizer, limit, event=event.id)) == limit:
+                raise Problem("too_many_messages", params={"most": limit})
             await self._records.add(
                 self._records.new(
                     event.organizer, message_id, message, message.changed_ms, event=event.id, about=event.id

@@ -186,7 +186,7 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
         "deadline": "",
     }
 
-    def filled(part: str) -> str:
+    def fill_variables(part: str) -> str:
         return _VARIABLE.sub(
             lambda variable: (
                 _MARKUP.sub("{\u2060", values[variable[1]]) if variable[1] in values else variable[0]
@@ -195,5 +195,5 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
         )
 
     footer = as_message_template(texts(language, "console")["news"]["footer"])
-    text = f"{filled(draft.text).rstrip()}\n\n--\n{footer}\n"
-    return replace(draft, subject=filled(draft.subject), text=text)
+    text = f"{fill_variables(draft.text).rstrip()}\n\n--\n{footer}\n"
+    return replace(draft, subject=fill_variables(draft.subject), text=text)

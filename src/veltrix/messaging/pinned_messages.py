@@ -1,6 +1,6 @@
-"""Records the recipients of pinned messages, and finds the messages for a reader's page.
+"""Pinned messages: organizers' messages that are also shown on their recipients' pages.
 
-A pin has no text, so deleting or stopping its message removes the message from all pages.
+A pin records only the recipients, so deleting or stopping its message removes the message from all pages.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ class PinnedMessages:
         self._pins = RecordStore(ports.documents, signer, ports.entropy, "message-pin", list[str])
         self._events = RecordStore(ports.documents, signer, ports.entropy, "event-with-pins", bool)
         self._has_pins = RecordCache(self._events, ports.clock, False)
-        """Saves the pages of all other events a query."""
+        """Whether an event has pins. The cache saves a query on the pages of events without any."""
 
     async def pin(self, message: str, event: Event, recipients: Mapping[str, list[str]]) -> None:
-        """`recipients` are by registration. Repeating it changes nothing."""
+        """Pin a message for `recipients`, which are keyed by registration id. The call is idempotent."""
         organizer, now_ms = event.organizer, self._clock.now_ms()
         expires_ms = max(now_ms, event.spec.ends_ms()) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
         pins = [
@@ -46,15 +46,19 @@ class PinnedMessages:
         await self._events.add(self._events.new(organizer, event.id, True, now_ms, event=event.id))
         self._has_pins.invalidate(organizer, event.id)
 
-    async def find(self, event: Event, registration: Registration, seat: int | None) -> list[Message]:
-        """The newest messages to the contact, or to the holder of one `seat`."""
+    async def find(
+        self, event: Event, registration: Registration, ticket_number: int | None
+    ) -> list[Message]:
+        """Return the newest pinned messages for the holder of a ticket, or for the contact if no ticket is
+        given.
+        """
         if not await self._has_pins.get(event.organizer, event.id):
             return []
-        reader, messages = _reader(registration, seat), list[Message]()
+        reader_ids, messages = _reader(registration, ticket_number), list[Message]()
         for pin in await self._pins.page(
             event.organizer, limits.MESSAGES_PER_EVENT_MAX, about=registration.id
         ):
-            if reader.intersection(pin.value) and len(messages) < limits.PINNED_MESSAGES_SHOWN:
+            if reader_ids.intersection(pin.value) and len(messages) < limits.PINNED_MESSAGES_SHOWN:
                 record = await self._messages.get(event.organizer, pin.id.partition("/")[0])
                 if record is not None and record.value.status is not MessageStatus.STOPPED:
                     messages.append(record.value)
@@ -62,7 +66,7 @@ class PinnedMessages:
 
 
 def _reader(registration: Registration, number: int | None) -> set[str]:
-    """A recipient is named by a keyed hash, or else by a key id."""
+    """Return the keyed hash, or else the key id, of the contact or of the holder of ticket `number`."""
     if number is None:
         return {registration.person or registration.box.key_id}
     return {

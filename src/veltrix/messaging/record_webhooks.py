@@ -1,7 +1,7 @@
-"""Queues webhooks about records outside the log, which have no facts: series, disputes and invitations.
+"""Queues webhooks about records that are stored outside the log: series, disputes and invitations.
 
-They are stored as admin actions, from which notification delivers them like any other. A record remembers
-what it has yet to announce and stays due until then, so a crash only repeats `queue`.
+The webhooks are stored as admin actions for the notification service. A record stores its unannounced changes
+and stays due until they are queued, so a crash only causes `queue` to be repeated.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.change_log import RecordChangeLog
 
 _LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
-"""These are also in the list of changes. Invitations and tasks are only followed for subscribers."""
+"""The kinds that also appear in the change list. Invitations and tasks are only tracked for subscribers."""
 
 
 def rules_for(kind: str) -> int:
@@ -39,20 +39,20 @@ class RecordWebhooks:
         self._settings = notification.notification_settings
 
     async def endpoints_for(self, organizer: str, *kinds: ChangeKind) -> list[str]:
-        """The ids of the enabled endpoints that name one of these kinds."""
+        """Return the ids of the enabled endpoints that subscribe to one of these kinds."""
         endpoints = await self._settings.endpoints(organizer)
         return [
             endpoint.id for endpoint in endpoints if endpoint.enabled and not endpoint.kinds.isdisjoint(kinds)
         ]
 
     async def queue(self, kind: ChangeKind, subject: str, once: str, data: ChangeData) -> None:
-        """Queue a change for the endpoints that name its kind. `once` tells a subject's changes apart."""
+        """Queue a change for the subscribed endpoints. `once` is its idempotency key within the subject."""
         await self.queue_all(data.organizer, kind, {subject: data}, once)
 
     async def queue_all(
         self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], once: str = ""
     ) -> None:
-        """The same for the changes of several subjects."""
+        """Queue one change per subject for the subscribed endpoints."""
         if not changes:
             return
         record_changes = [

@@ -32,8 +32,8 @@ class SeriesRecipients:
     async def other_dates(
         self, key: ApiKey, event: Event, dates: MessageDates, to: Mapping[str, str]
     ) -> list[Event]:
-        """The other dates that the key may see, the earliest first."""
-        series_ids, found = await self._series.series_ids_by_event(event.organizer), []
+        """Return the series' other dates that the API key may see, the earliest first."""
+        series_ids, events = await self._series.series_ids_by_event(event.organizer), []
         for other, series in series_ids.items():
             is_wanted = series == series_ids.get(event.id) and other != event.id and key.sees(other)
             view = await self._ports.queries.event(other) if is_wanted else None
@@ -42,8 +42,8 @@ class SeriesRecipients:
             if dates is MessageDates.ALL or not has_passed(view.event, self._ports.clock.now_ms()):
                 with suppress(Problem):  # the date lacks the filter's ticket or question, so nobody matches
                     people_query(self._signer, view.event, to)
-                    found.append(view.event)
-        return sorted(found, key=lambda date: date.spec.starts_ms())
+                    events.append(view.event)
+        return sorted(events, key=lambda date: date.spec.starts_ms())
 
     async def unmailed(
         self, organizer: str, message: str, registration: Registration, addressees: Sequence[Addressee]
@@ -52,15 +52,15 @@ class SeriesRecipients:
 
         Events hash addresses with their own keys, so the addresses are decrypted to compare them.
         """
-        boxes = {
-            box.key_id: box
-            for box in (registration.box, *(ticket.box for ticket in registration.seats))
-            if box
+        payloads = {
+            payload.key_id: payload
+            for payload in (registration.box, *(ticket.box for ticket in registration.seats))
+            if payload
         }
         people = await decrypt_payloads(
-            self._ports.vault, registration.event, [boxes[addressee.key_id] for addressee in addressees]
+            self._ports.vault, registration.event, [payloads[addressee.key_id] for addressee in addressees]
         )
-        now_ms, found = self._ports.clock.now_ms(), []
+        now_ms, claimed = self._ports.clock.now_ms(), []
         expires_ms = now_ms + limits.MESSAGE_RECIPIENTS_KEPT_DAYS * limits.DAY_MS
         for addressee, person in zip(addressees, people, strict=True):
             if person is None or not person.email:
@@ -71,5 +71,5 @@ class SeriesRecipients:
             )
             claim = await self._claims.get(organizer, claim_id)
             if claim is not None and claim.value == registration.event:
-                found.append(addressee)
-        return found
+                claimed.append(addressee)
+        return claimed

@@ -26,7 +26,7 @@ _ID: Final = "position"
 
 
 class _Position(msgspec.Struct):
-    """Mails up to this `place` have been made up for."""
+    """The catch-up position: unsent mails up to the delivery position `place` have been handled."""
 
     place: int
 
@@ -41,14 +41,15 @@ class UnsentMails:
         self._positions = RecordStore(ports.documents, signer, ports.entropy, "mail_catch_up", _Position)
 
     async def count_waiting(self, organizer: str) -> int:
-        """How many people wait for their tickets, by the newest `limits.UNSENT_MAILS_PAGE` mails."""
+        """Count the people who wait for their tickets, among the newest `limits.UNSENT_MAILS_PAGE` unsent
+        mails.
+        """
         position = await self._positions.get(organizer, _ID)
         async with aclosing(self._waiting(organizer, position.value.place if position else 0)) as pages:
             return len(await anext(pages, []))
 
     async def send_tickets(self, organizer: str, by: str) -> int:
-        """Queue a mail for everybody who waits; returns how many they are. Repeating it after an
-        interruption sends nobody a second one."""
+        """Queue a ticket mail for each waiting person, and return the count. A retry sends no duplicates."""
         position, now_ms = await self._positions.get(organizer, _ID), self._clock.now_ms()
         after, newest, count = position.value.place if position else 0, 0, 0
         async for page in self._waiting(organizer, after):
@@ -92,7 +93,10 @@ class UnsentMails:
 
 
 def _action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
-    """A booking has no mail with its current tickets, so it gets its last mail."""
+    """Return the action that mails a person's current tickets.
+
+    Bookings have no such mail, so their last mail is sent again.
+    """
     notice = delivery.notice
     kind, wanted = AdminActionKind.REPLAY, Wanted(organizer=notice.organizer, ids=(notice.id,))
     if notice.event:

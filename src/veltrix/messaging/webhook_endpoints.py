@@ -176,13 +176,16 @@ def validate_kinds(kinds: Iterable[str]) -> Iterable[FieldFault]:
 
 
 def kinds_in(format_: WebhookFormat, kinds: Iterable[str]) -> frozenset[str]:
-    """The readable formats have only tasks. Raises `Problem` if other kinds are wanted."""
+    """Return the kinds to subscribe to.
+
+    Chat formats support only waiting tasks, and raise `Problem` for other kinds.
+    """
     if format_ is WebhookFormat.CLOUDEVENTS:
         return frozenset(kinds)
-    only = ChangeKind.TASKS_WAITING.value
-    if any(kind != only for kind in kinds):
-        raise invalid_body(FieldFault("/kinds", "wrong_value", {"expected": only}))
-    return frozenset({only})
+    tasks_kind = ChangeKind.TASKS_WAITING.value
+    if any(kind != tasks_kind for kind in kinds):
+        raise invalid_body(FieldFault("/kinds", "wrong_value", {"expected": tasks_kind}))
+    return frozenset({tasks_kind})
 
 
 def validate_description(description: str) -> Iterable[FieldFault]:
@@ -353,7 +356,9 @@ class EndpointService:
     async def _replay_creation(
         self, endpoint: Endpoint, first_secret_id: str, scheme: Scheme
     ) -> EndpointWithSecret:
-        """The request was repeated: return what it created, or complete what a crash interrupted."""
+        """Return the result of a repeated creation request, completing the creation if a crash interrupted
+        it.
+        """
         secrets = await self.notification_ports.notification_settings.secrets([endpoint.id])
         if not secrets:
             return await self._activate(endpoint, first_secret_id, scheme)
@@ -404,8 +409,8 @@ class EndpointService:
         """The result of an earlier `rotate`."""
         secrets = {secret.id: secret for secret in await self.active_secrets(endpoint.id)}
         secret = secrets.get(_secret_id(request, ""))
-        shown = None if secret is None else self._receiver_secret(secret)
-        return EndpointWithSecret(endpoint, shown, replayed=True)
+        receiver_secret = None if secret is None else self._receiver_secret(secret)
+        return EndpointWithSecret(endpoint, receiver_secret, replayed=True)
 
     async def queue_action(
         self, endpoint: Endpoint, kind: AdminActionKind, by: str, request: str = ""
@@ -494,7 +499,9 @@ class EndpointService:
         return verification_key(text)
 
     def _receiver_secret(self, secret: SigningSecret) -> str | None:
-        """What the receiver verifies with; None if it was encrypted under a lost master key."""
+        """Return the receiver's verification key, or None if the secret was encrypted under a lost master
+        key.
+        """
         text = self._decrypt(secret)
         return None if text is None else verification_key(text)
 

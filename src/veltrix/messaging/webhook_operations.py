@@ -43,7 +43,7 @@ _EXAMPLE: Final = {
 
 
 def action_response(accepted: Ordered, request: HttpRequest) -> Ordered:
-    """The response to an accepted admin action. It has nothing but ids, which `replay_action` gets back."""
+    """Store the ids of an accepted admin action for `replay_action`, and return the response."""
     request.result = f"{accepted.order} {accepted.notice or ''}"
     return accepted
 

@@ -1,4 +1,8 @@
-"""Carries out admin actions (replay, release, test mail …), each once and in their order."""
+"""Executes admin actions, each once and in order.
+
+An admin action is a stored task for the notification service, such as replaying notices or sending a test
+mail.
+"""
 
 from __future__ import annotations
 
@@ -44,8 +48,11 @@ PING: Final = "ping"
 
 @dataclass(slots=True)
 class AdminActionRunner:
-    """Looks for new actions every `limits.ACTION_POLL_S`. `wake_dispatcher` is called when notices became
-    due; `mail_channels` send test mails, and tickets that people asked for again: `queries` finds those."""
+    """Polls for new actions every `limits.ACTION_POLL_S`.
+
+    `wake_dispatcher` is called when notices become due. `mail_channels` send the mails that actions create,
+    and `queries` finds the registrations whose tickets are sent again.
+    """
 
     notification_settings: NotificationSettingsStore
     action_executor: ActionExecutor
@@ -64,29 +71,29 @@ class AdminActionRunner:
         self._wake.set()
 
     async def run(self) -> None:
-        """Work until stopped; errors are tried again."""
-        trouble = _log.trouble("ordering_interrupted", 2 * limits.ACTION_POLL_S, 10 * limits.ACTION_POLL_S)
+        """Run until stopped, retrying after errors."""
+        backoff = _log.trouble("ordering_interrupted", 2 * limits.ACTION_POLL_S, 10 * limits.ACTION_POLL_S)
         while not self._stopping:
             delay_s = limits.ACTION_POLL_S
             try:
                 while await self.step() and not self._stopping:
                     pass
-                trouble.over()
+                backoff.over()
             except Fenced as error:  # another process carries it out
                 _log.debug("orders_moved", error=str(error))
             except PortError as error:
-                delay_s = trouble.again(error)
+                delay_s = backoff.again(error)
             except Exception:
                 _log.exception("ordering_failed")
                 delay_s = 10 * limits.ACTION_POLL_S
             await wait_for_wakeup(self._wake, delay_s, self._wake.set)
 
     async def step(self) -> bool:
-        """Carry out a page of the next action; False when there is none."""
-        at = await self.action_executor.progress()
-        actions = await self.notification_settings.actions(at.seq, 1)
+        """Execute one page of the next action. Return False if there is nothing to do."""
+        progress = await self.action_executor.progress()
+        actions = await self.notification_settings.actions(progress.seq, 1)
         if not actions:
-            return await self._rewound(at)
+            return await self._rewound(progress)
         action = actions[0]
         await self.clock.agree()
         notices = self._notices(action)
@@ -102,61 +109,68 @@ class AdminActionRunner:
             if action.kind is AdminActionKind.ENABLE and action.target == account_target(action.organizer):
                 await self.action_executor.resume(action.target, self.clock.now_ms())
                 await self.router.reroute([action.organizer])
-        after = await self.action_executor.carry_out(action, at, self.clock.now_ms(), notices)
-        if after.seq == action.seq:
+        new_progress = await self.action_executor.carry_out(action, progress, self.clock.now_ms(), notices)
+        if new_progress.seq == action.seq:
             # The released `kind` of every direct mail is `test_mail`.
-            mail = {"target": action.target} if action.kind is AdminActionKind.DIRECT_MAIL else {}
-            _log.info("order_carried_out", order=action.seq, kind=action.kind.value, by=action.by, **mail)
+            log_fields = {"target": action.target} if action.kind is AdminActionKind.DIRECT_MAIL else {}
+            _log.info(
+                "order_carried_out", order=action.seq, kind=action.kind.value, by=action.by, **log_fields
+            )
         self.wake_dispatcher()
         return True
 
-    async def _rewound(self, at: Progress) -> bool:
-        """Whether fewer actions exist than were carried out, because they were restored from an older state.
-        The progress then moves back: the next action gets a number that was used before."""
+    async def _rewound(self, progress: Progress) -> bool:
+        """Rewind the progress if a restore left fewer actions than were executed, because new actions will
+        reuse their numbers.
+
+        Return whether it was rewound.
+        """
         if self._checked:
             return False
-        given = (await self.notification_settings.counts())["orders"]
+        stored_count = (await self.notification_settings.counts())["orders"]
         self._checked = True
-        if given >= at.seq or not await self.action_executor.rewind(at, given):
+        if stored_count >= progress.seq or not await self.action_executor.rewind(progress, stored_count):
             return False
-        _log.warning("orders_restored", given=given, carried_out=at.seq)
+        _log.warning("orders_restored", given=stored_count, carried_out=progress.seq)
         return True
 
     async def _tickets(self, action: AdminAction) -> list[Notice]:
-        """A notice for each registration in which these people are the contact or an attendee."""
+        """Return a notice for each registration that has one of the action's people as contact or
+        attendee.
+        """
         event = None if action.wanted is None else action.wanted.event
         if self.queries is None or event is None:
             return []
-        found: dict[str, Addressee] = {}
-        most = limits.TICKETS_AGAIN_MAX
+        addressees: dict[str, Addressee] = {}
+        limit = limits.TICKETS_AGAIN_MAX
         for person in action.addresses:
-            for wanted in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
-                for registration in await self.queries.registrations(wanted, -1, most):
-                    for each in everyone(registration, NoticeKind.TICKETS):
-                        if each.recipient == person:
-                            found.setdefault(registration.id, each)
+            for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
+                for registration in await self.queries.registrations(query, -1, limit):
+                    for addressee in everyone(registration, NoticeKind.TICKETS):
+                        if addressee.recipient == person:
+                            addressees.setdefault(registration.id, addressee)
         return [
             Notice(
-                id=notice_id(TICKETS_PARTITION, action.seq * most + place, registration, channel),
+                id=notice_id(TICKETS_PARTITION, action.seq * limit + index, registration, channel),
                 organizer=action.organizer,
                 event=event,
                 partition=TICKETS_PARTITION,
-                seq=action.seq * most + place,
+                seq=action.seq * limit + index,
                 kind=NoticeKind.TICKETS.value,
                 registration=registration,
-                recipient=theirs.recipient or "",
+                recipient=addressee.recipient or "",
                 channel=channel,
-                key_id=theirs.key_id,
+                key_id=addressee.key_id,
                 created_ms=action.created_ms,
             )
-            for place, (registration, theirs) in enumerate(list(found.items())[:most])
+            for index, (registration, addressee) in enumerate(list(addressees.items())[:limit])
             for channel in self.mail_channels
         ]
 
     def _messages(self, action: AdminAction) -> Iterator[Notice]:
-        """A notice for each of these people. Whoever has one of the same message gets no other."""
+        """Yield a notice for each recipient of a message. Deterministic ids prevent duplicates."""
         if action.wanted is None or not action.target.isdecimal():
-            return  # it only begins the message
+            return  # this action only stores the message's text
         seq = int(action.target)
         for registration, person in zip(action.wanted.ids, action.addresses, strict=True):
             for channel in self.mail_channels:
@@ -170,7 +184,7 @@ class AdminActionRunner:
                     registration=registration,
                     recipient=person,
                     channel=channel,
-                    key_id=person,  # only the key names some holders of single tickets
+                    key_id=person,  # some ticket holders are identified only by key id
                     created_ms=action.created_ms,
                 )
 

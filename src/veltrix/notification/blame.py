@@ -24,8 +24,11 @@ from veltrix.ports.notification.notices import Claimed
 
 @dataclass(slots=True)
 class _Suspect:
-    """`overtaken` counts the refusals after which new mail was accepted. `is_shared`: its answer has also
-    been the account's, whose limit may let single mails pass."""
+    """A refused mail for which the cause is still undecided.
+
+    `overtaken` counts the refusals after which new mail was accepted. `is_shared` means that the same server
+    response was also attributed to the account, whose limit may let single mails pass.
+    """
 
     recipient: str
     answer: str
@@ -105,7 +108,10 @@ class Blame:
     def resolve(
         self, claimed: Claimed, address: str, attempt: Attempt, began_s: float, ended_s: float
     ) -> Attempt:
-        """Note an attempt to the hashed `address`, and return what it counts as. Times are monotonic."""
+        """Record an attempt to the hashed `address`, and return it reclassified by the evidence.
+
+        Times are monotonic.
+        """
         notice = claimed.notice
         if attempt.ambiguous:
             evidence = self._evidence.setdefault(notice.target, _Evidence())

@@ -24,7 +24,7 @@ _PRIORITY_GAP_MS: Final = 500
 
 
 class MailBudgets:
-    """`budget` is that of the deployment's own mail server."""
+    """Reserves sending budget for claimed mails. `budget` applies to the deployment's own mail server."""
 
     def __init__(self, stores: NotificationStores, clock: Clock, budget: MailBudget) -> None:
         self._stores = stores
@@ -34,7 +34,7 @@ class MailBudgets:
         """The target and the time of counting, for each mail in flight."""
         self._unused: dict[str, list[int]] = {}
         self._lines: dict[tuple[str, Priority], tuple[int, int]] = {}
-        """Until when no recently postponed mail is due, and how many such mails there are."""
+        """By target and priority: the earliest due time of the recently postponed mails, and their number."""
 
     async def reserve(self, claimed: Sequence[Claimed]) -> dict[str, int]:
         """Count the mails that fit their budgets. Returns how long each of the others waits, in ms."""
@@ -90,15 +90,18 @@ class MailBudgets:
         return {notice.id: self._wait_ms(notice, budget, usage, now_ms) for notice in notices[fitting:]}
 
     def _wait_ms(self, notice: Notice, budget: MailBudget, usage: Usage, now_ms: int) -> int:
-        """Each mail waits for its own turn, so that a long line is not claimed again for every free place."""
+        """Return how long to postpone a mail.
+
+        Delays are staggered, so that the whole queue is not claimed again whenever one more mail fits.
+        """
         priority = _priority(notice)
         # Mails that were counted just now may turn out not to be sent.
         certain = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
-        line = notice.target, priority
-        first_ms, ahead = self._lines.get(line, (0, 0))
+        queue = notice.target, priority
+        first_ms, ahead = self._lines.get(queue, (0, 0))
         if first_ms <= now_ms:
             first_ms, ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
-        self._lines[line] = first_ms, ahead + 1
+        self._lines[queue] = first_ms, ahead + 1
         due_ms = max(first_ms, budget.due_ms(certain, priority, now_ms, ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 

@@ -55,7 +55,7 @@ def all_channels(
     brandings: Brandings | None = None,
     attachments: Attachments | None = None,
 ) -> Channels:
-    """Every channel that this process can send by."""
+    """Build the senders of all channels of this process."""
     texts = CustomTextCache(stores.notification_settings)
     messages = MessageTexts(stores.notification_settings, stores.secret_key)
     renderer = Renderer(
@@ -63,7 +63,7 @@ def all_channels(
     )
     to_people: dict[str, Sender] = {}
     for transport in mail:
-        assert transport.name not in to_people, "each channel has a name of its own"
+        assert transport.name not in to_people, "channel names must be unique"
         to_people[transport.name] = MailSender(
             data_loader, renderer, transport, settings.hold_unknown, stores, attachments=attachments
         )

@@ -1,4 +1,4 @@
-"""Webhooks for people to read: in a chat that takes Slack's format, or as a push message of ntfy."""
+"""Formats human-readable webhooks: messages for Slack-compatible chats, and ntfy push messages."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _INNER_DOT: Final = re.compile(r"[.。](?=\w)")
 def chat_message(
     format_: WebhookFormat, tasks: Sequence[PublicTask], base_url: str
 ) -> tuple[bytes, Mapping[str, str]]:
-    """The body and its headers. Without tasks it is a test message."""
+    """Return the body and headers of a message that lists tasks, or of a test message if there are none."""
     console, shown = f"{base_url}/console", tasks[: limits.CHAT_TASKS_MAX]
     parts = ["\n".join(filter(None, (task.text, _inert(task.subject), task.url))) for task in shown]
     if len(shown) < len(tasks):
@@ -32,7 +32,7 @@ def chat_message(
 
 
 def chat_body(format_: WebhookFormat, text: str, url: str) -> tuple[bytes, Mapping[str, str]]:
-    """The body and its headers. Tapping a push message opens `url`."""
+    """Return the request body and headers for a text. Tapping a push message opens `url`."""
     if format_ is WebhookFormat.SLACK:
         body = {"text": escape(text, quote=False), "unfurl_links": False}
         return msgspec.json.encode(body), {"Content-Type": "application/json"}
@@ -41,6 +41,9 @@ def chat_body(format_: WebhookFormat, text: str, url: str) -> tuple[bytes, Mappi
 
 
 def _inert(text: str) -> str:
-    """Replaces what could mention, link or format by similar characters. The chats share no way to escape."""
+    """Replace characters that could mention, link or format with lookalikes.
+
+    Chat services have no common escape syntax.
+    """
     line = _INNER_DOT.sub("\N{ONE DOT LEADER}", " ".join(text.split())[: limits.CHAT_SUBJECT_MAX_CHARS])
     return _MARKUP.sub(lambda match: chr(ord(match[0]) + _FULLWIDTH_OFFSET), line)

@@ -1,8 +1,7 @@
-"""Circuit breakers: the state of each target as this process knows it, and how many notices it may get.
+"""Circuit breakers and concurrency limits for delivery targets (webhook endpoints and mail servers).
 
-Targets are read from the store and written back with the version that was read. If two processes record
-attempts at the same time, the second one reads the target again and adds its changes. What an attempt changes
-is decided in `retry.py`.
+Targets are stored with optimistic locking: after a conflict, a process reads the target again and reapplies
+its changes. `retry.py` decides how an attempt changes a target.
 """
 
 from __future__ import annotations
@@ -39,8 +38,11 @@ _NEW_WEIGHT: Final = 0.3  # of the last attempt in the average latency
 
 @dataclass(slots=True)
 class CircuitBreakers:
-    """Breakers, rates and concurrency limits. A rate of 0 means no limit; an endpoint's own rate comes before
-    `webhook_rate_per_s`. `mail_hold`: a mail whose lease ran out waits for an operator."""
+    """The breakers, rate limits and concurrency limits of all targets.
+
+    A rate of 0 means no limit, and an endpoint's own rate overrides `webhook_rate_per_s`. With `mail_hold`, a
+    mail whose lease expired waits for an operator.
+    """
 
     deliveries: Deliveries
     action_executor: ActionExecutor
@@ -87,13 +89,15 @@ class CircuitBreakers:
         in_flight: Mapping[str, int],
         endpoints: Mapping[str, Endpoint],
     ) -> ConcurrencyLimits:
-        """What a claim may take: as many notices for each relay as `relays` says, and `webhooks` in all."""
+        """Return the limits for the next claim, given the free capacity of each mail relay and of all
+        webhooks together.
+        """
         rate_per_s = self.mail_rate_per_s
-        named = {
+        by_target = {
             channel: ConcurrencyLimit(free, rate_per_s, _burst(rate_per_s), self.mail_hold)
             for channel, free in relays.items()
         }
-        others = ConcurrencyLimit(
+        default = ConcurrencyLimit(
             min(webhooks, limits.WEBHOOKS_PER_ENDPOINT),
             self.webhook_rate_per_s,
             _burst(self.webhook_rate_per_s),
@@ -104,11 +108,11 @@ class CircuitBreakers:
             endpoint = endpoints.get(name)
             rate_per_s = (endpoint.rate_per_s if endpoint is not None else 0.0) or self.webhook_rate_per_s
             hold = endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
-            most = min(webhooks, self._endpoint_max(name) - in_flight.get(name, 0))
-            limit = ConcurrencyLimit(max(0, most), rate_per_s, _burst(rate_per_s), hold)
-            if limit != others:
-                named[name] = limit
-        return ConcurrencyLimits(others, named)
+            available = min(webhooks, self._endpoint_max(name) - in_flight.get(name, 0))
+            limit = ConcurrencyLimit(max(0, available), rate_per_s, _burst(rate_per_s), hold)
+            if limit != default:
+                by_target[name] = limit
+        return ConcurrencyLimits(default, by_target)
 
     def _endpoint_max(self, name: str) -> int:
         """How many notices may be in flight to an endpoint: the faster it answers, the more."""
@@ -119,24 +123,24 @@ class CircuitBreakers:
             return limits.WEBHOOKS_PER_ENDPOINT
         if latency_s >= limits.SLOW_TARGET_S:
             return limits.WEBHOOKS_PER_SLOW_ENDPOINT
-        most = limits.WEBHOOKS_PER_ENDPOINT_MAX
+        limit = limits.WEBHOOKS_PER_ENDPOINT_MAX
         if latency_s > _FAST_ENDPOINT_S:
-            most = round(most * _FAST_ENDPOINT_S / latency_s)
-        return max(limits.WEBHOOKS_PER_ENDPOINT, most)
+            limit = round(limit * _FAST_ENDPOINT_S / latency_s)
+        return max(limits.WEBHOOKS_PER_ENDPOINT, limit)
 
     def is_fast(self, relay: str) -> bool:
         """Whether a relay takes mails quickly, including the wait for a connection."""
         return self._latency_s.get(relay, math.inf) <= _FAST_RELAY_S
 
     def record(self, notice: Notice, attempt: Attempt, seconds: float) -> None:
-        """Note what an attempt says about its target."""
+        """Update a target's latency and breaker state after an attempt."""
         name, now_ms = notice.target, self.clock.now_ms()
         if attempt.code is not None:
             self._measure(name, seconds)
         self._change(name, target_change(notice, attempt, now_ms))
 
     def record_untried(self, notice: Notice) -> None:
-        """Note that a claim ended without an attempt. If it was a probe, another one may go."""
+        """Record that a claim ended without an attempt. If it was a probe, allow another probe."""
         self._change(notice.target, unprobed)
 
     async def flush(self) -> None:
@@ -146,23 +150,23 @@ class CircuitBreakers:
             while True:
                 count = len(changes)
                 # This copy has the changes already; the stored one does not.
-                known = self._targets.get(name, Target(name))
-                if await self.action_executor.change_target(known):
+                current = self._targets.get(name, Target(name))
+                if await self.action_executor.change_target(current):
                     break
-                found = await self.deliveries.targets([name])
-                self._stored[name] = found[0] if found else Target(name)
+                reloaded = await self.deliveries.targets([name])
+                self._stored[name] = reloaded[0] if reloaded else Target(name)
                 self._targets[name] = _changed(self._stored[name], changes)
-            _log_change(self._stored.get(name, Target(name)), known)
-            self._stored[name] = written = replace(known, version=known.version + 1)
+            _log_change(self._stored.get(name, Target(name)), current)
+            self._stored[name] = written = replace(current, version=current.version + 1)
             del changes[:count]  # attempts that ended during the write are written next time
             self._targets[name] = _changed(written, changes)
             if not changes:
                 del self._changes[name]
 
     def _change(self, name: str, change: TargetChange) -> None:
-        known = self._targets.get(name, Target(name))
-        after = change(known)
-        if after is known:
+        current = self._targets.get(name, Target(name))
+        after = change(current)
+        if after is current:
             return
         self._targets[name] = after
         self._changes.setdefault(name, []).append(change)
@@ -187,20 +191,20 @@ def _changed(target: Target, changes: list[TargetChange]) -> Target:
     return target
 
 
-def _log_change(before: Target, now: Target) -> None:
+def _log_change(before: Target, after: Target) -> None:
     """Log that a target is paused or works again, and why. Only the process that wrote the change does so."""
-    if before.state is now.state:
+    if before.state is after.state:
         return
-    if now.state is TargetState.CLOSED:
-        _log.info("breaker_closed", target=now.name)
-    elif now.state is TargetState.DISABLED:
-        _log.warning("endpoint_disabled", target=now.name, detail=now.why)
+    if after.state is TargetState.CLOSED:
+        _log.info("breaker_closed", target=after.name)
+    elif after.state is TargetState.DISABLED:
+        _log.warning("endpoint_disabled", target=after.name, detail=after.why)
     elif before.state is TargetState.CLOSED:
-        _log.warning("breaker_opened", target=now.name, detail=now.why)
+        _log.warning("breaker_opened", target=after.name, detail=after.why)
     else:
-        _log.debug("probe_failed", target=now.name, detail=now.why)
+        _log.debug("probe_failed", target=after.name, detail=after.why)
 
 
 def _burst(rate_per_s: float) -> int:
-    """How many may go at once: what the rate allows in a second."""
+    """Return the burst size: the number of notices that the rate allows per second."""
     return max(1, round(rate_per_s))

@@ -41,24 +41,24 @@ class NotificationConfig:
     def mail_sender(self) -> SenderIdentity:
         """The sender of all mails. Raises `ValueError` for an address that cannot be used in a mail."""
         name, address = parseaddr(self.sender)
-        checked = mailable_email(address)
-        if checked is None or not self.sender.isprintable():
+        sender_email = mailable_email(address)
+        if sender_email is None or not self.sender.isprintable():
             raise ValueError(
                 f"{self.sender!r} is not a valid sender; write it like 'Name <name@example.org>'"
             )
         reply_to = None
         if self.reply_to is not None:
             reply_name, reply_address = parseaddr(self.reply_to)
-            reachable = mailable_email(reply_address)
-            if reachable is None or not self.reply_to.isprintable():
+            reply_email = mailable_email(reply_address)
+            if reply_email is None or not self.reply_to.isprintable():
                 raise ValueError(f"{self.reply_to!r} is not a valid address for replies")
-            reply_to = mailbox(reply_name, reachable)
+            reply_to = mailbox(reply_name, reply_email)
         bounces = None if self.bounces is None else mailable_email(self.bounces)
         if self.bounces is not None and bounces is None:
             raise ValueError(f"{self.bounces!r} is not a valid address for bounced mail")
         return SenderIdentity(
-            name or checked.rpartition("@")[2],
-            checked,
+            name or sender_email.rpartition("@")[2],
+            sender_email,
             self.base_url.rstrip("/"),
             reply_to,
             bounces,

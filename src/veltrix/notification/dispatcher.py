@@ -1,10 +1,9 @@
-"""Claims the notices that are due and sends them, a limited number at once.
+"""Claims due notices (pending mails and webhooks) and sends them with limited concurrency.
 
-A claim is a lease: a notice is in flight until its result is recorded under the fence of its claim. If this
-process dies meanwhile, another one claims its notices again, as unknown.
+A claim is a lease: a notice is in flight until its result is recorded with the claim's fencing token. If this
+process dies meanwhile, another one reclaims its notices with an unknown outcome.
 
-Each target may have a number of notices in flight that depends on how fast it answers. So a slow target does
-not take the capacity from the others.
+Each target's concurrency depends on its latency, so a slow target cannot starve the others.
 """
 
 from __future__ import annotations
@@ -71,11 +70,11 @@ class Dispatcher:
     _blame: Blame = field(default_factory=Blame)
     _gauges: BacklogGauges = field(init=False)
     _sending: dict[str, asyncio.Task[None] | None] = field(default_factory=dict)
-    """The notices in flight, with the task of each whose message is being sent."""
+    """The send task of each notice in flight, or None until sending starts."""
     _newer_fences: dict[str, int] = field(default_factory=dict)
     _by_target: Counter[str] = field(default_factory=Counter)
     _webhooks: int = 0
-    """In flight, with the mails through organizers' accounts, which are limited in the same way."""
+    """The number of webhooks in flight, plus mails through organizers' accounts, which share the limit."""
     _through_accounts: set[str] = field(default_factory=set)
     _forgotten: set[str] = field(default_factory=set)
     _outdated: set[str] = field(default_factory=set)
@@ -92,7 +91,7 @@ class Dispatcher:
         self._gauges = BacklogGauges(self.notices, deliveries, self.clock, self.metrics)
 
     def wake(self) -> None:
-        """There are notices to claim."""
+        """Signal that there are notices to claim."""
         self._claim_now = True
         self._wake.set()
 
@@ -108,10 +107,10 @@ class Dispatcher:
 
     @property
     def mails_max(self) -> int:
-        """How many notices to people may be in flight.
+        """The maximum number of mails in flight.
 
-        A claim costs as much as several mails, so there may be more if every relay is fast. Not so if notices
-        of a lost process wait for an operator, for then each would need one.
+        A claim costs as much as several mails, so the limit is higher if every relay is fast. It is not
+        raised with `mail_hold`, where each mail of a crashed process needs an operator's decision.
         """
         breakers = self.breakers
         if breakers is None or breakers.mail_hold or not all(map(breakers.is_fast, self.channels.to_people)):
@@ -119,17 +118,18 @@ class Dispatcher:
         return max(self.in_flight, limits.NOTICE_CLAIM_MAX)
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
-        """What is limited here, by name: how much is in use, and the limit."""
+        """Return functions for the current usage and the limit of each bounded resource, by name."""
         return {
             "mails_in_flight": (lambda: len(self._sending) - self._webhooks, lambda: self.mails_max),
             "webhooks_in_flight": (lambda: self._webhooks, lambda: limits.WEBHOOKS_IN_FLIGHT_MAX),
         }
 
     async def forget(self, notices: list[str], naming: Sequence[str] = ()) -> None:
-        """Leave no message of these notices: those that are being sent end first, the others are not sent.
+        """Erase the messages of these notices: wait for running sends, cancel pending ones, and delete stored
+        copies.
 
-        `naming` are notices to others whose mails name an erased person. What was sent of them is deleted
-        too, and what was not is written again.
+        `naming` are other people's notices that mention an erased person. Their stored copies are deleted
+        too, and unsent ones are rendered again.
         """
         unsent = {notice for notice in naming if self._sending.get(notice, self) is None}
         self._outdated |= unsent
@@ -137,16 +137,16 @@ class Dispatcher:
         if not notices:
             return
         self._forgotten.update(notice for notice in notices if self._sending.get(notice, self) is None)
-        ours = (notice for notice in notices if notice not in self._through_accounts)  # others leave no file
-        sending = [task for notice in ours if (task := self._sending.get(notice)) is not None]
+        local = (notice for notice in notices if notice not in self._through_accounts)  # may leave files
+        sending = [task for notice in local if (task := self._sending.get(notice)) is not None]
         if sending:
             await asyncio.wait(sending)
         for sender in self.channels.senders.values():
             await sender.forget(notices)
 
     async def run(self) -> None:
-        """Dispatch until stopped; errors are tried again."""
-        trouble = _log.trouble("dispatching_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        """Dispatch until stopped, retrying after errors."""
+        backoff = _log.trouble("dispatching_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         while not self._stopping:
             try:
                 if self._flush_now:
@@ -154,10 +154,10 @@ class Dispatcher:
                 if not (self._claim_now and await self.step()):
                     # The timeout finds notices that became due by time.
                     await wait_for_wakeup(self._wake, limits.NOTICE_POLL_S, self.wake)
-                trouble.over()
+                backoff.over()
             except PortError as error:
                 self._claim_now = True
-                await asyncio.sleep(trouble.again(error))
+                await asyncio.sleep(backoff.again(error))
             except Exception:
                 self._claim_now = True
                 _log.exception("dispatching_failed")
@@ -171,26 +171,26 @@ class Dispatcher:
         if (not mails and not webhooks) or self.clock.monotonic_s() < self._paused_until_s:
             return False
         await self.throttle()
-        await self.clock.agree()  # or the claim would take notices that others are sending as lost
+        await self.clock.agree()  # a wrong clock would treat other processes' leases as expired
         if self.clock.set_back:
             await self._correct_times()
         allowed = await self._concurrency_limits(mails, webhooks)
         claimed_s = self.clock.monotonic_s()
         now_ms = self.clock.now_ms()
-        most = 1 if buggify("dispatcher.claim_one") else mails + webhooks
+        limit = 1 if buggify("dispatcher.claim_one") else mails + webhooks
         lease_s = LATE_S if buggify("dispatcher.short_lease") else self.lease_s
         self._claim_now = False  # a wake-up from here on may be too late for this claim
-        claimed = await self.notices.claim(now_ms, most, round(lease_s * 1000), allowed)
+        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)
         if buggify("dispatcher.late_answer"):
             await asyncio.sleep(LATE_S)
         claimed = self._without_repeated(claimed)
-        for each in claimed:
-            self._sending[each.notice.id] = None
-            self._gauges.in_flight_ms[each.notice.id] = each.notice.created_ms
-            self._by_target[each.notice.target] += 1
-            self._webhooks += each.notice.is_external
-            if each.notice.own_account:
-                self._through_accounts.add(each.notice.id)
+        for claim in claimed:
+            self._sending[claim.notice.id] = None
+            self._gauges.in_flight_ms[claim.notice.id] = claim.notice.created_ms
+            self._by_target[claim.notice.target] += 1
+            self._webhooks += claim.notice.is_external
+            if claim.notice.own_account:
+                self._through_accounts.add(claim.notice.id)
         try:
             if claimed:
                 await self._start(claimed, claimed_s + lease_s * _LEASE_USED)
@@ -199,48 +199,59 @@ class Dispatcher:
         finally:
             # Neither started nor ended: there was an error above.
             self._put_back_unprepared(
-                [each for each in claimed if self._sending.get(each.notice.id, self) is None]
+                [claim for claim in claimed if self._sending.get(claim.notice.id, self) is None]
             )
-        hooks = sum(each.notice.is_external for each in claimed)
-        more = len(claimed) == most or 0 < mails <= len(claimed) - hooks or 0 < webhooks <= hooks
+        external_count = sum(claim.notice.is_external for claim in claimed)
+        claim_again = (
+            len(claimed) == limit
+            or 0 < mails <= len(claimed) - external_count
+            or 0 < webhooks <= external_count
+        )
         # Otherwise nothing is due until something happens. Only a rate limit allows more as time passes.
-        self._claim_now |= more or (self.breakers is not None and self.breakers.mail_rate_per_s > 0)
-        return more
+        self._claim_now |= claim_again or (self.breakers is not None and self.breakers.mail_rate_per_s > 0)
+        return claim_again
 
     async def _correct_times(self) -> None:
-        """Let nothing wait for a time that a wrong clock had set."""
+        """Correct the due times that were set before the clock was moved back."""
         corrected = await self.notices.correct_times(self.clock.now_ms())
         self.clock.set_back = False
         if corrected:
             _log.warning("notice_times_corrected", notices=corrected)
 
     def _without_repeated(self, claimed: Sequence[Claimed]) -> list[Claimed]:
-        """Leaves out notices that are still being sent here: the clock jumped, or the machine slept. Their
-        results are recorded for the new claim."""
+        """Drop claims of notices that this process is still sending, as after a clock jump or a suspend.
+
+        Their results are recorded under the new claim.
+        """
         self._newer_fences.update(
-            (each.notice.id, each.fence) for each in claimed if each.notice.id in self._sending
+            (claim.notice.id, claim.fence) for claim in claimed if claim.notice.id in self._sending
         )
-        return [each for each in claimed if each.notice.id not in self._sending]
+        return [claim for claim in claimed if claim.notice.id not in self._sending]
 
     def _put_back_unprepared(self, claimed: Sequence[Claimed]) -> None:
-        """Put back at once what could not be prepared, which may be this process's fault. Then pause, longer
-        each time, or this process would be the first to claim it again."""
-        for each in claimed:
-            self._put_back(each, "it could not be prepared", wait_ms=0)
+        """Requeue notices that could not be prepared.
+
+        Then back off, so that another process can claim them in case this one is at fault.
+        """
+        for claim in claimed:
+            self._put_back(claim, "it could not be prepared", wait_ms=0)
         if claimed:
             self._pause_s = min(limits.NOTICE_APART_MAX_S, max(limits.BACKOFF_MAX_S, 2 * self._pause_s))
             self._paused_until_s = self.clock.monotonic_s() + self._pause_s
 
     def _capacity(self) -> tuple[int, int]:
-        """How many mails and webhooks may be claimed. 0 if only a few: each claim is a transaction."""
-        most = self.mails_max
-        mails = most - (len(self._sending) - self._webhooks)
-        if mails < min(limits.NOTICE_CLAIM_MAX, (most + 1) // 2):
+        """Return how many mails and webhooks may be claimed.
+
+        Small numbers become 0, because each claim costs a transaction.
+        """
+        limit = self.mails_max
+        mails = limit - (len(self._sending) - self._webhooks)
+        if mails < min(limits.NOTICE_CLAIM_MAX, (limit + 1) // 2):
             mails = 0
         webhooks = limits.WEBHOOKS_IN_FLIGHT_MAX - self._webhooks
         has_accounts = self.channels.router is not None and self.channels.router.has_seen_account
-        known = self.endpoints is not None and (mails or self.endpoints.by_id or has_accounts)
-        if not known or webhooks < limits.NOTICE_CLAIM_MAX:
+        may_have_external = self.endpoints is not None and (mails or self.endpoints.by_id or has_accounts)
+        if not may_have_external or webhooks < limits.NOTICE_CLAIM_MAX:
             webhooks = 0
         return min(mails, limits.NOTICE_CLAIM_MAX), min(webhooks, limits.WEBHOOKS_CLAIM_MAX)
 
@@ -263,17 +274,17 @@ class Dispatcher:
                 self._end(claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it was held")
             elif self._can_send(claim):
                 by_channel.setdefault(claim.notice.channel, []).append(claim)
-        for channel, theirs in by_channel.items():
-            prepared = await self.channels.senders[channel].prepare(theirs)
-            for start in range(0, len(theirs), limits.NOTICE_CHUNK):
+        for channel, claims in by_channel.items():
+            prepared = await self.channels.senders[channel].prepare(claims)
+            for start in range(0, len(claims), limits.NOTICE_CHUNK):
                 if start:
                     await self.throttle()
                 stop = start + limits.NOTICE_CHUNK
-                for each, make in zip(theirs[start:stop], prepared[start:stop], strict=True):
-                    self._begin(each, make, deadline_s)
+                for claim, build_message in zip(claims[start:stop], prepared[start:stop], strict=True):
+                    self._begin(claim, build_message, deadline_s)
 
     async def _without_early(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
-        """Puts back mails whose predecessors may have been unplanned when they were claimed."""
+        """Requeue mails whose predecessors may not have been planned at claim time, and return the rest."""
         early = {claim.notice.id: claim for claim in claimed if self.horizon.is_early(claim)}
         if not early:
             return claimed
@@ -284,7 +295,7 @@ class Dispatcher:
         return [claim for claim in claimed if claim.notice.id not in early]
 
     async def _within_budget(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
-        """Puts back mails that their account may not send yet."""
+        """Requeue mails that exceed their account's budget, and return the rest."""
         waits = self.budgets and await self.budgets.reserve(claimed)
         if not waits:
             return claimed
@@ -294,30 +305,32 @@ class Dispatcher:
         return [claim for claim in claimed if claim.notice.id not in waits]
 
     def _can_send(self, claimed: Claimed) -> bool:
-        """Whether to send it; if not, its end is recorded."""
+        """Return whether a claimed notice can be sent. If not, requeue it or mark it as dead."""
         sender = self.channels.senders.get(claimed.notice.channel)
         if sender is None:
             self._put_back(claimed, f"nothing here sends by {claimed.notice.channel}")
             return False
         if too_many_lost(claimed, sender.schedule):
-            why = f"gave up after {claimed.attempt - 1} attempts without a result"
-            self._end(claimed, NoticeStatus.DEAD, why)
+            reason = f"gave up after {claimed.attempt - 1} attempts without a result"
+            self._end(claimed, NoticeStatus.DEAD, reason)
             return False
         return True
 
     def _begin(
-        self, claimed: Claimed, make: Callable[[], PreparedMessage | NoMessage], deadline_s: float
+        self, claimed: Claimed, build_message: Callable[[], PreparedMessage | NoMessage], deadline_s: float
     ) -> None:
-        """Make the message and start to send it, or record why not."""
+        """Build the message and start sending it, or record why it is not sent."""
         notice = claimed.notice
         if notice.id in self._forgotten:
             self._end(claimed, NoticeStatus.SUPPRESSED, "the person was erased")
             return
         if self._stopping or notice.id in self._outdated:
-            why = "stopped before it was sent" if self._stopping else "the data that it was made of changed"
-            self._put_back(claimed, why, wait_ms=0)
+            reason = (
+                "stopped before it was sent" if self._stopping else "the data that it was made of changed"
+            )
+            self._put_back(claimed, reason, wait_ms=0)
             return
-        message = make()
+        message = build_message()
         if isinstance(message, PreparedMessage):
             self._sending[notice.id] = asyncio.create_task(self._send(claimed, message, deadline_s))
         elif message.status is NoticeStatus.PENDING:
@@ -330,12 +343,14 @@ class Dispatcher:
         started_s, started_ms = self.clock.monotonic_s(), self.clock.now_ms()
         loop, task = asyncio.get_running_loop(), asyncio.current_task()
         assert task is not None
-        over_s = loop.time() + max(0.0, deadline_s - started_s)
-        lease = loop.call_at(over_s, task.cancel)  # `asyncio.timeout` takes ten times as long to set up
+        expires_s = loop.time() + max(0.0, deadline_s - started_s)
+        lease_timer = loop.call_at(
+            expires_s, task.cancel
+        )  # `asyncio.timeout` takes ten times as long to set up
         try:
             attempt = await message.send()
         except asyncio.CancelledError:
-            if loop.time() >= over_s:
+            if loop.time() >= expires_s:
                 sometimes("dispatcher.lease_over")
                 attempt = Attempt(Sent.UNKNOWN, "the channel did not answer within the lease")
             else:
@@ -344,7 +359,7 @@ class Dispatcher:
             _log.exception("channel_failed", channel=notice.channel, notice=notice.id)
             attempt = Attempt(Sent.UNKNOWN, f"the channel failed: {type(error).__name__}")
         finally:
-            lease.cancel()
+            lease_timer.cancel()
         now_ms = self.clock.now_ms()
         ended_s = self.clock.monotonic_s()
         seconds = ended_s - started_s
@@ -411,8 +426,8 @@ class Dispatcher:
 
     def _trace(self, claimed: Claimed, attempt: Attempt, began_s: float, ended_s: float) -> None:
         notice = claimed.notice
-        place = self.tracer.place(notice.trace)
-        if place is None:
+        span_context = self.tracer.place(notice.trace)
+        if span_context is None:
             return
         attributes: dict[str, str | int] = {
             "veltrix.notice": notice.id,
@@ -422,7 +437,9 @@ class Dispatcher:
             "veltrix.outcome": attempt.sent.value,
         }
         failed = "" if attempt.sent is Sent.ACCEPTED else attempt.sent.value
-        self.tracer.span("send notice", SpanKind.CLIENT, place, began_s, ended_s, attributes, failed=failed)
+        self.tracer.span(
+            "send notice", SpanKind.CLIENT, span_context, began_s, ended_s, attributes, failed=failed
+        )
 
     async def flush(self) -> None:
         """Record the results so far. After an error they are kept and recorded with the next ones."""
@@ -442,7 +459,7 @@ class Dispatcher:
             await self.budgets.flush()
 
     async def _drain(self) -> None:
-        """Wait for what is being sent, within limits, and record it."""
+        """Wait up to `limits.DRAIN_MAX_S` for running sends, and record their results."""
         sending = [task for task in self._sending.values() if task is not None]
         if sending:
             _, late = await asyncio.wait(sending, timeout=limits.DRAIN_MAX_S)

@@ -1,5 +1,6 @@
-"""Fan-out: makes the notices of a fact that concerns everyone of an event, page by page, from a recorded
-job."""
+"""Fan-out: creates the notices for a fact that concerns all attendees of an event, page by page from a
+stored job.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +41,7 @@ class FanOuts:
     _stopping: bool = False
 
     def wake(self) -> None:
-        """There is a new job."""
+        """Signal that there is a new job."""
         self._wake.set()
 
     def stop(self) -> None:
@@ -49,17 +50,17 @@ class FanOuts:
         self._wake.set()
 
     async def run(self) -> None:
-        """Work until stopped; errors are tried again."""
-        trouble = _log.trouble("fan_out_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        """Run until stopped, retrying after errors."""
+        backoff = _log.trouble("fan_out_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         while not self._stopping:
             try:
                 while await self.step() and not self._stopping:
                     pass
-                trouble.over()
+                backoff.over()
                 # The timeout finds jobs that a lost process left behind.
                 await wait_for_wakeup(self._wake, limits.FACTS_POLL_S, self.wake)
             except PortError as error:
-                await asyncio.sleep(trouble.again(error))
+                await asyncio.sleep(backoff.again(error))
             except Exception:
                 _log.exception("fan_out_failed")
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
@@ -82,24 +83,24 @@ class FanOuts:
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered = facts[0]
-        most = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
+        page_size = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
         page = await self.queries.registrations(
-            Filter(job.event, NoticeKind(job.kind).spec.audience), job.after_arrival, most
+            Filter(job.event, NoticeKind(job.kind).spec.audience), job.after_arrival, page_size
         )
-        made: list[Notice] = []
+        notices: list[Notice] = []
         for registration in page:
             if had_part(registration, numbered) and _is_news(numbered.fact, registration):
                 people = everyone(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)
-                made += await self.maker.for_people(numbered, people, made)
-        last = len(page) < most
-        if not last:
+                notices += await self.maker.for_people(numbered, people, notices)
+        is_last_page = len(page) < page_size
+        if not is_last_page:
             sometimes("fanout.paged")
-        await self.maker.route(made)
-        await self.notices.advance(job, None if last else page[-1].arrival, made)
-        if made:
-            self.metrics.planned(job.kind, len(made))
+        await self.maker.route(notices)
+        await self.notices.advance(job, None if is_last_page else page[-1].arrival, notices)
+        if notices:
+            self.metrics.planned(job.kind, len(notices))
             self.wake_dispatcher()
 
 

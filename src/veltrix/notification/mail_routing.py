@@ -15,7 +15,10 @@ from veltrix.ports.notification.notices import Notice
 
 @dataclass(slots=True)
 class MailRouter:
-    """Accounts are not cached: no mail may be written to a file after its organizer has entered one."""
+    """Assigns mails to queues.
+
+    Accounts are not cached, because no mail may be written to a file once its organizer has added an account.
+    """
 
     accounts: MailAccounts
     servers: MailServers
@@ -35,7 +38,7 @@ class MailRouter:
             notice.own_account = account is not None
 
     async def reroute(self, organizers: Iterable[str]) -> int:
-        """Move open mails to the queue that is right now; returns how many were moved."""
+        """Move these organizers' unsent mails to their current queue, and return how many were moved."""
         moved = 0
         for organizer in organizers:
             has_account = await self.accounts.find(organizer) is not None

@@ -19,15 +19,15 @@ class NotificationMetrics(Protocol):
     """Counters, histograms and gauges. Observability implements them; every call must be cheap."""
 
     def planned(self, kind: str, notices: int) -> None:
-        """Notices of that kind were recorded."""
+        """Count newly recorded notices of a kind."""
         ...
 
     def attempted(self, channel: str, outcome: str, seconds: float) -> None:
-        """An attempt ended: `accepted`, `refused`, `not_sent` or `unknown`."""
+        """Record an attempt's duration and outcome: `accepted`, `refused`, `not_sent` or `unknown`."""
         ...
 
     def delivered(self, seconds: float) -> None:
-        """A channel accepted a notice this long after the command that caused it."""
+        """Record the time from a command to the delivery of its notice."""
         ...
 
     def notices(self, by_status: Mapping[str, int], oldest_pending_s: float) -> None:
@@ -89,12 +89,13 @@ class BacklogGauges:
         if self.deliveries is not None:
             backlog = await self.deliveries.backlog()
             waiting: dict[str, int] = {}
-            for each in backlog:
-                waiting[each.channel] = waiting.get(each.channel, 0) + each.waiting
-                if each.oldest_created_ms is not None:
-                    oldest_ms = min(oldest_ms, each.oldest_created_ms)
+            for queue in backlog:
+                waiting[queue.channel] = waiting.get(queue.channel, 0) + queue.waiting
+                if queue.oldest_created_ms is not None:
+                    oldest_ms = min(oldest_ms, queue.oldest_created_ms)
             unknown = await self.deliveries.unknown_attempts()
-            # Held notices are unknown ones. To find them takes long among a million others.
+            # Counting held notices is slow in a large table, and only those with the status unknown can be
+            # held.
             held = await self.notices.held() if counts.get(NoticeStatus.UNKNOWN) else 0
             self.metrics.queues(waiting, held, unknown)
         if breakers is not None:

@@ -1,5 +1,9 @@
-"""Loads what notices are about: facts, registrations, events and decrypted personal data, for many at
-once."""
+"""Loads the data for notices in batches: facts, registrations, events and decrypted personal data.
+
+It also suppresses notices that are outdated.
+
+`registration.seats` holds the tickets, and `box` a person's encrypted payload.
+"""
 
 from __future__ import annotations
 
@@ -65,15 +69,17 @@ _OF_BOOKING = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PA
 
 @dataclass(slots=True)
 class NoticeData:
-    """Everything that a message to a person is made of. `registration` is as it concerns this recipient,
-    `person` is the content of `payload`.
+    """Everything that is needed to write a message to a person.
 
-    `names` has the names of others whom the message mentions, by the key of their payload: attendees with
-    their own data, or who passed a ticket on. `giver` is the key of the one who registered the recipient or
-    passed the ticket on to them. `earlier` is an earlier registration of the same contact for the same event.
-    `pass_is_gone`: the recipient no longer has the pass that they booked the occurrence with.
-    `previous_holder` is set for a recipient who transferred the tickets and keeps their order, and `rebooked`
-    for one whose order has gone on to another occurrence. Restores have `skipped` so many numbers.
+    - `registration`: the version of the registration that concerns this recipient.
+    - `person`: the decrypted `payload`.
+    - `names`: the names of other people whom the message mentions, by key id.
+    - `giver`: the key id of the person who registered the recipient or transferred the ticket.
+    - `earlier`: an earlier registration of the same contact for the same event.
+    - `previous_holder`: set if the recipient transferred the tickets and keeps the order.
+    - `rebooked`: set if the recipient's order has moved to another occurrence.
+    - `pass_is_gone`: the recipient no longer has the pass that they booked with.
+    - `skipped`: how many ticket numbers were skipped by restores.
     """
 
     notice: Notice
@@ -105,18 +111,17 @@ class RecentFacts:
 
     def __init__(self, most: int = limits.NOTICE_RECENT_MAX) -> None:
         self._most = most
-        # Ordered, because a plain dictionary searches for its oldest entry among all places that were
-        # removed.
+        # An OrderedDict, because a plain dict scans past deleted slots to find its oldest entry.
         self._kept: OrderedDict[str, tuple[NumberedFact, Registration | None]] = OrderedDict()
 
     def put(self, notice: str, numbered: NumberedFact, registration: Registration | None) -> None:
-        """Keep what a notice is about. Webhooks have no registration here."""
+        """Cache a notice's fact and registration. The registration is None for webhooks."""
         if len(self._kept) >= self._most:
             self._kept.popitem(last=False)
         self._kept[notice] = (numbered, registration)
 
     def take(self, notice: str) -> tuple[NumberedFact, Registration | None] | None:
-        """What the notice is about, if it is still here."""
+        """Remove and return a notice's cached fact and registration, if any."""
         return self._kept.pop(notice, None)
 
 
@@ -131,17 +136,17 @@ class NoticeEvents:
 
     def put(self, event: Event) -> None:
         """Keep an event, unless a newer version is known."""
-        known = self._kept.get(event.id)
-        if known is not None and known[0].version > event.version:
+        cached = self._kept.get(event.id)
+        if cached is not None and cached[0].version > event.version:
             return
         self._keep(event)
 
     async def get(self, event: str) -> Event | None:
         """The event, or None if the ledger has none of that id."""
-        known = self._kept.get(event)
+        cached = self._kept.get(event)
         is_read = event in self._skipped
-        if known is not None and is_read and self.clock.monotonic_s() - known[1] < limits.EVENT_FRESH_S:
-            return known[0]
+        if cached is not None and is_read and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
+            return cached[0]
         view = await self.queries.event(event)
         if view is None:
             return None
@@ -164,7 +169,7 @@ class NoticeEvents:
 
 @dataclass(slots=True)
 class _Encrypted:
-    """The same as `NoticeData` before it is decrypted."""
+    """The data of a notice before decryption; see `NoticeData`."""
 
     numbered: NumberedFact
     registration: Registration
@@ -185,7 +190,7 @@ class _Encrypted:
 
 @dataclass(slots=True)
 class NoticeDataLoader:
-    """Reads what is not cached, with as few reads as possible."""
+    """Loads `NoticeData` for batches of notices with as few reads as possible."""
 
     queries: Queries
     vault: Vault
@@ -199,22 +204,22 @@ class NoticeDataLoader:
 
         A fault in one notice does not delay the others.
         """
-        facts = await self._facts([each.notice for each in claimed])
-        found = [await self._encrypted(each.notice, facts) for each in claimed]
-        await self._drop_withheld([each.notice for each in claimed], found)
-        wanted = {each.payload.key_id for each in found if isinstance(each, _Encrypted)}
-        for each in found:
-            if isinstance(each, _Encrypted) and each.others:
-                wanted.update(other.key_id for other in each.others)
-        keys = await self.vault.keys(list(wanted)) if wanted else {}
-        if len(keys) < len(wanted):
-            found = [
-                await self._reread(each.notice, data, keys) if isinstance(data, _Encrypted) else data
-                for each, data in zip(claimed, found, strict=True)
+        facts = await self._facts([item.notice for item in claimed])
+        encrypted = [await self._encrypted(item.notice, facts) for item in claimed]
+        await self._drop_withheld([item.notice for item in claimed], encrypted)
+        key_ids = {item.payload.key_id for item in encrypted if isinstance(item, _Encrypted)}
+        for item in encrypted:
+            if isinstance(item, _Encrypted) and item.others:
+                key_ids.update(other.key_id for other in item.others)
+        keys = await self.vault.keys(list(key_ids)) if key_ids else {}
+        if len(keys) < len(key_ids):
+            encrypted = [
+                await self._reread(item.notice, data, keys) if isinstance(data, _Encrypted) else data
+                for item, data in zip(claimed, encrypted, strict=True)
             ]
         loaded = [
-            _decrypted(each.notice, data, keys) if isinstance(data, _Encrypted) else data
-            for each, data in zip(claimed, found, strict=True)
+            _decrypted(item.notice, data, keys) if isinstance(data, _Encrypted) else data
+            for item, data in zip(claimed, encrypted, strict=True)
         ]
         for index, data in enumerate(loaded):
             if isinstance(data, NoticeData) and data.person.combined and await self._is_combined(data):
@@ -230,7 +235,7 @@ class NoticeDataLoader:
         return loaded
 
     async def _drop_withheld(self, notices: Sequence[Notice], loaded: list[_Encrypted | NoMessage]) -> None:
-        """Replace the receipts that registration has withheld."""
+        """Suppress, in `loaded`, the receipts that the registration service has withheld."""
         if self.withheld is None:
             return
         by_organizer: dict[str, dict[int, str]] = {}
@@ -261,21 +266,23 @@ class NoticeDataLoader:
         keys = await self.vault.keys([visit_pass.box.key_id])
         try:
             holder = decrypt_payload(visit_pass.box, visit_pass.event, keys.get(visit_pass.box.key_id))
-        except DecryptionError:  # it only costs a sentence
+        except DecryptionError:  # the mail only lacks a sentence
             return True
         return holder is None or not same_email(holder.email, recipient.email)
 
     async def _find_earlier(self, loaded: Sequence[NoticeData]) -> None:
-        """Find earlier registrations of the same contacts. The planner leaves that to this moment, because it
-        works while people register."""
-        new = [each for each in loaded if is_new(each.fact) and each.payload is each.registration.box]
-        found = await self.queries.earlier([each.registration for each in new]) if new else {}
-        for each in new if found else ():
-            earlier = found.get(each.registration.id)
-            known = None if earlier is None else await self.queries.registration(earlier)
+        """Set `earlier` for contacts who had registered before.
+
+        This is done at sending time, because the planner runs while people register.
+        """
+        new = [data for data in loaded if is_new(data.fact) and data.payload is data.registration.box]
+        earlier_ids = await self.queries.earlier([data.registration for data in new]) if new else {}
+        for data in new if earlier_ids else ():
+            earlier = earlier_ids.get(data.registration.id)
+            registration = None if earlier is None else await self.queries.registration(earlier)
             # Where only friends' tickets are left, nobody should cancel it.
-            if known is not None and any(ticket.box is None for ticket in known.tickets()):
-                each.earlier = known
+            if registration is not None and any(ticket.box is None for ticket in registration.tickets()):
+                data.earlier = registration
 
     async def facts(self, notices: Sequence[Notice]) -> dict[str, NumberedFact]:
         """The facts of these notices by notice; those that cannot be read are missing."""
@@ -293,37 +300,41 @@ class NoticeDataLoader:
         return replace(data, successors=successors)
 
     async def _facts(self, notices: Sequence[Notice]) -> dict[str, tuple[NumberedFact, Registration | None]]:
-        found: dict[str, tuple[NumberedFact, Registration | None]] = {}
+        facts: dict[str, tuple[NumberedFact, Registration | None]] = {}
         missing: list[Notice] = []
         for notice in notices:
-            known = self.recent.take(notice.id)
-            if known is None:
+            cached = self.recent.take(notice.id)
+            if cached is None:
                 missing.append(notice)
             else:
-                found[notice.id] = known
-        places = {notice.id: (notice.fact_partition, notice.seq) for notice in missing}
-        by_place = await self._read({(of, seq) for of, seq in places.values() if of is not None})
+                facts[notice.id] = cached
+        positions = {notice.id: (notice.fact_partition, notice.seq) for notice in missing}
+        by_position = await self._read(
+            {(partition, seq) for partition, seq in positions.values() if partition is not None}
+        )
         for notice in missing:
-            of, seq = places[notice.id]
-            numbered = None if of is None else by_place.get((of, seq))
+            partition, seq = positions[notice.id]
+            numbered = None if partition is None else by_position.get((partition, seq))
             if numbered is not None:
-                found[notice.id] = (numbered, None)
-        return found
+                facts[notice.id] = (numbered, None)
+        return facts
 
-    async def _read(self, places: set[tuple[int, int]]) -> dict[tuple[int, int], NumberedFact]:
+    async def _read(self, positions: set[tuple[int, int]]) -> dict[tuple[int, int], NumberedFact]:
         """Facts by partition and sequence number. One read covers many, because they are close together."""
-        read: dict[tuple[int, int], NumberedFact] = {}
-        ordered = sorted(places)
+        facts: dict[tuple[int, int], NumberedFact] = {}
+        ordered = sorted(positions)
         while ordered:
             partition, first = ordered[0]
             span = [
-                each for each in ordered if each[0] == partition and each[1] < first + limits.NOTICE_CLAIM_MAX
+                position
+                for position in ordered
+                if position[0] == partition and position[1] < first + limits.NOTICE_CLAIM_MAX
             ]
             last = span[-1][1]
             for numbered in await self.queries.facts(partition, first - 1, last - first + 1):
-                read[partition, numbered.seq] = numbered
+                facts[partition, numbered.seq] = numbered
             ordered = ordered[len(span) :]
-        return read
+        return facts
 
     async def _encrypted(
         self, notice: Notice, facts: dict[str, tuple[NumberedFact, Registration | None]]
@@ -363,7 +374,7 @@ class NoticeDataLoader:
         return await self._with_related(_Encrypted(numbered, registration, payload, event), kind)
 
     async def _with_related(self, data: _Encrypted, kind: NoticeKind) -> _Encrypted:
-        """Add where the recipient's link leads, and whom the message names."""
+        """Add the order that the recipient's link leads to, and the other people whom the message names."""
         registration = data.registration
         if kind is NoticeKind.HANDED_OVER and data.payload is registration.box:
             after = data.numbered.fact.registration
@@ -413,8 +424,10 @@ class NoticeDataLoader:
         return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
 
     async def _latest(self, notice: Notice) -> NumberedFact | None:
-        """Stands for the fact of a notice that has none: the registration as it is now. Its number is that of
-        the latest fact, so that a calendar entry counts as new."""
+        """Return a stand-in fact for a notice that has none.
+
+        It has the latest sequence number, so that calendars treat its entry as new.
+        """
         partition = partition_of(notice.registration)
         head = await self.queries.head(partition)
         if head is None:
@@ -447,8 +460,10 @@ class NoticeDataLoader:
     async def _former_holders(
         self, numbered: NumberedFact
     ) -> tuple[EncryptedPayload | None, EncryptedPayload | None]:
-        """The payload of who had a registration before, or a ticket that now has its own registration; and
-        that of its contact, who may have passed it on instead."""
+        """Return the payloads of the holder and of the contact before a transfer.
+
+        Either may have made the transfer.
+        """
         fact = numbered.fact
         if fact.kind is FactKind.REGISTRATION_RECEIVED:  # it follows the fact about the giver
             facts = await self.queries.facts(numbered.partition, numbered.seq - 2, 1)
@@ -458,12 +473,12 @@ class NoticeDataLoader:
         before = fact.previous
         if before is None:
             return None, None
-        theirs = next((ticket.box for ticket in before.seats if ticket.number == fact.seat), None)
-        return theirs or before.box, before.box
+        holder_payload = next((ticket.box for ticket in before.seats if ticket.number == fact.seat), None)
+        return holder_payload or before.box, before.box
 
 
 def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
-    """The previous holders of whom the notice is for one; empty if it is for a present holder."""
+    """Return the previous holders who may be the notice's recipient; none if it is for a current holder."""
     buyers = [
         buyer
         for kind, buyer in buyer_notices(fact)
@@ -478,8 +493,11 @@ def named(ticket: Ticket) -> bool:
 
 
 def is_new(fact: Fact) -> bool:
-    """Whether this may be the first mail about a registration, so that an earlier registration of the same
-    person is worth mentioning. Who pays online at once gets no mail before the confirmation."""
+    """Return whether a fact may cause the first mail about a registration, which mentions earlier
+    registrations.
+
+    People who pay online at once get no mail before the confirmation.
+    """
     registration = fact.registration
     if fact.kind not in _NEW or registration is None:
         return False
@@ -496,7 +514,7 @@ def registration_for(fact: Fact, kind: NoticeKind) -> Registration | None:
 
 
 def payload_for(registration: Registration, key_id: str) -> EncryptedPayload | None:
-    """The encrypted payload, of the registration or of one of its seats, that this key opens."""
+    """Return the payload of the registration, or of one of its tickets, that is encrypted under this key."""
     if registration.box.key_id == key_id:
         return registration.box
     return next(
@@ -528,8 +546,8 @@ def _successor(payload: EncryptedPayload, data: _Encrypted, present: Registratio
     owner = data.previous_holder or data.registration
     if payload not in (data.payload, owner.box):
         return None
-    boxes = {former.person: former.box for former in present.former_holders or ()}
-    return present.box if present.person == owner.person else boxes.get(owner.person)
+    payloads = {former.person: former.box for former in present.former_holders or ()}
+    return present.box if present.person == owner.person else payloads.get(owner.person)
 
 
 def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
@@ -540,21 +558,21 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
     if person is None:
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
     numbered = data.numbered
-    first = numbered.fact.registration
+    registration = numbered.fact.registration
     if person.listed and (notice.kind == NoticeKind.CONFIRMED or _is_new_link(notice.kind, numbered.fact)):
         return NoMessage(NoticeStatus.SUPPRESSED, BOOKED_TOGETHER)
-    if person.quiet and first is not None and _is_quiet(notice.kind, first):
+    if person.quiet and registration is not None and _is_quiet(notice.kind, registration):
         return NoMessage(NoticeStatus.SUPPRESSED, "the organizer registered them without a mail")
-    made = NoticeData(
+    result = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
     if notice.kind == NoticeKind.EVENT_CHANGED:  # the mail may be faster than the job that updates orders
-        made.registration = rescheduled_order(data.event, data.registration)
-    made.previous_holder, made.rebooked = data.previous_holder, data.rebooked
+        result.registration = rescheduled_order(data.event, data.registration)
+    result.previous_holder, result.rebooked = data.previous_holder, data.rebooked
     if data.others:
-        made.names = dict(_names(data, notice.event, keys))
-        made.giver = data.contact if data.contact and person.of_contact else data.giver
-    return made
+        result.names = dict(_names(data, notice.event, keys))
+        result.giver = data.contact if data.contact and person.of_contact else data.giver
+    return result
 
 
 def _is_new_link(kind: str, fact: Fact) -> bool:
@@ -562,14 +580,17 @@ def _is_new_link(kind: str, fact: Fact) -> bool:
     return kind == NoticeKind.HELD and fact.reason == ADDRESS_CORRECTED
 
 
-def _is_quiet(kind: str, first: Registration) -> bool:
-    """Whether this notice is about being registered, or ends a hold that nobody was told of. Dates that were
-    booked together are confirmed later, and only the first one tells."""
-    if first.booking is not UNSET:
-        return kind in _OF_BOOKING or (kind == NoticeKind.PAYMENT_DUE and is_incomplete(first))
+def _is_quiet(kind: str, registration: Registration) -> bool:
+    """Return whether to suppress this notice for a person who was registered without mail.
+
+    That applies to the initial notice and to the expiry of an unannounced hold. Of dates that were booked
+    together, only the first sends a confirmation.
+    """
+    if registration.booking is not UNSET:
+        return kind in _OF_BOOKING or (kind == NoticeKind.PAYMENT_DUE and is_incomplete(registration))
     if kind == NoticeKind.EXPIRED:
-        return first.version == _ONLY_HELD_BEFORE
-    return first.version == 1 and spec_of(kind).source is not Source.ACTION
+        return registration.version == _ONLY_HELD_BEFORE
+    return registration.version == 1 and spec_of(kind).source is not Source.ACTION
 
 
 def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
@@ -577,7 +598,7 @@ def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[
     for payload in data.others:
         try:
             person = data.decrypt(payload, event, keys)
-        except DecryptionError:  # it only costs the name
+        except DecryptionError:  # the mail only lacks this name
             continue
         if person is not None:
             yield payload.key_id, person.name
@@ -630,9 +651,9 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
     if kind.spec.for_payer and registration.account is UNSET:  # facts of rules 10 and earlier name no payer
-        own, everything = holder_statement([(event, registration)]), statement_of(event, registration)
+        own, overall = holder_statement([(event, registration)]), statement_of(event, registration)
         has_own_part = own.refunds or own.refundable_minor or own.fee_minor
-        if not has_own_part and any(line.by_previous_holder for line in everything.payments):
+        if not has_own_part and any(line.by_previous_holder for line in overall.payments):
             return "the money is that of a previous holder"
     return ""
 
@@ -679,7 +700,7 @@ def _why_not_requested(held: Fact, registration: Registration, event: Event, now
 
 
 def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
-    """Why nobody needs to be reminded of this payment; empty if they do."""
+    """Return why a payment reminder is not needed, or an empty string."""
     held = numbered.fact.registration
     if not has_days_to_pay(registration):
         return NOTHING_TO_PAY
@@ -688,5 +709,5 @@ def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
     return ""
 
 
-def _later(why: str) -> NoMessage:
-    return NoMessage(NoticeStatus.PENDING, why)
+def _later(reason: str) -> NoMessage:
+    return NoMessage(NoticeStatus.PENDING, reason)

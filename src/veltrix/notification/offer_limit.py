@@ -1,4 +1,4 @@
-"""Bounds the waitlist offers to a mailbox whose other mails are combined.
+"""Limits the daily waitlist offers to a mailbox that is over its mail limit (`messaging/combined_mails.py`).
 
 A stranger can join a waitlist under somebody's address and free a seat, any number of times. Each process
 counts in memory: losing the count only admits more offers.

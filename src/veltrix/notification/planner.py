@@ -1,9 +1,9 @@
-"""Plans notices: reads facts in order, and records their notices in the transaction that moves the inbox
-position.
+"""The planner: reads facts in order and records the notices (mails and webhooks) that they cause.
 
-Facts usually arrive by the feed, which may lose or repeat them. If they continue the inbox without a gap they
-are planned directly, else the published facts are read from the ledger. The inbox's compare-and-swap makes
-sure that every fact is planned exactly once.
+The same transaction advances the inbox position, the last planned fact of the partition.
+
+Facts usually arrive through the feed, which may lose or repeat them. After a gap they are read from the
+ledger instead. A compare-and-swap on the inbox position ensures that every fact is planned exactly once.
 """
 
 from __future__ import annotations
@@ -60,7 +60,10 @@ _ATTRIBUTE: Final = KIND_OF[AttributeKey]
 
 @dataclass(slots=True)
 class NoticeMaker:
-    """Makes the notices of a fact, and keeps the fact for the dispatcher. `channels` reach people."""
+    """Creates the notices of a fact, and caches the fact for the dispatcher.
+
+    `channels` are the channels to people.
+    """
 
     notices: Notices
     recent: RecentFacts
@@ -76,13 +79,13 @@ class NoticeMaker:
         self, numbered: NumberedFact, people: Sequence[Addressee], planned: Sequence[Notice]
     ) -> list[Notice]:
         """A notice for each person and channel; `planned` are those that will be recorded with them."""
-        made: list[Notice] = []
+        notices: list[Notice] = []
         for addressee in people:
             recipient = addressee.recipient
             if recipient is None:
                 recipient = await self._holder(addressee, planned)
-            made += [self._notice(numbered, addressee, recipient, channel) for channel in self.channels]
-        return made
+            notices += [self._notice(numbered, addressee, recipient, channel) for channel in self.channels]
+        return notices
 
     def _notice(self, numbered: NumberedFact, addressee: Addressee, recipient: str, channel: str) -> Notice:
         fact, registration = numbered.fact, addressee.registration
@@ -106,7 +109,7 @@ class NoticeMaker:
         return notice
 
     def delay(self, notice: Notice, due_ms: int) -> None:
-        """Make it a follow-up, whose due time outlasts a restart."""
+        """Turn a notice into a follow-up that is due at `due_ms`, even after a restart."""
         self.recent.take(notice.id)
         notice.partition = follow_up_partition(notice.partition)
         notice.created_ms = due_ms
@@ -115,7 +118,7 @@ class NoticeMaker:
         """A reminder for the contact by each channel, at this time. There is one for each hold: a later fact
         of the same hold leads to the same id, which is recorded once."""
         fact, registration = numbered.fact, numbered.fact.registration
-        assert registration is not None, "payments are of registrations"
+        assert registration is not None, "a payment reminder needs a registration"
         partition, person = follow_up_partition(numbered.partition), registration.person
         for channel in self.channels:
             yield Notice(
@@ -167,17 +170,16 @@ class NoticeMaker:
         return min(numbered.log_time_ms, self.clock.now_ms())
 
     async def _holder(self, addressee: Addressee, planned: Sequence[Notice]) -> str:
-        """The holder of a single seat, who is named by the notice of its transfer under the same key.
+        """Return the recipient id of a single ticket's holder, from an earlier notice with the same key.
 
-        Without such a notice (it was suppressed and deleted, say) the key's id stands for the person: still
-        one notice.
+        If there is no such notice, for example because it was deleted, the key id identifies the person.
         """
-        known = [
+        notices = [
             *planned,
             *(notice for notice, *_ in await self.notices.of_registration(addressee.registration.id)),
         ]
-        found = (notice.recipient for notice in known if notice.key_id == addressee.key_id)
-        return next(found, addressee.key_id)
+        recipients = (notice.recipient for notice in notices if notice.key_id == addressee.key_id)
+        return next(recipients, addressee.key_id)
 
 
 @dataclass(slots=True)
@@ -217,21 +219,21 @@ class Planner:
         self._wake.set()
 
     async def run(self) -> None:
-        """Plan until stopped; errors are tried again, from the ledger."""
+        """Plan until stopped. After an error, retry from the ledger."""
         published = self.feed.subscribe()  # before the first read of the ledger, so that no fact is missed
         self.sweep()
         listening = asyncio.create_task(self._listen(published), name="notification/feed")
-        trouble = _log.trouble("planning_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        backoff = _log.trouble("planning_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         try:
             while not self._stopping:
                 try:
                     done: set[int] = set()
                     while await self._plan_next(done):
                         await self.throttle()
-                    trouble.over()
+                    backoff.over()
                     await self._wait()
                 except PortError as error:
-                    await self._back_off(trouble.again(error))
+                    await self._back_off(backoff.again(error))
                 except Exception:
                     _log.exception("planning_failed")
                     await self._back_off(limits.BACKOFF_MAX_S)
@@ -240,11 +242,14 @@ class Planner:
             await asyncio.gather(listening, return_exceptions=True)
 
     async def step(self) -> bool:
-        """Plan a run of facts of some partition; False when there is nothing to do."""
+        """Plan one batch of facts of some partition. Return False if there is nothing to do."""
         return await self._plan_next(set())
 
     async def _plan_next(self, done: set[int]) -> bool:
-        """The same, except for the partitions in `done` while few facts wait there. Adds to `done`."""
+        """Plan one batch, and return whether there was one.
+
+        Partitions that have caught up are added to `done`, and skipped until a full batch is waiting.
+        """
         for partition in [*self._received, *self._unread]:
             if self._stopping:
                 return False
@@ -253,18 +258,20 @@ class Planner:
             if partition in self._planned_elsewhere and await self._still_planned_elsewhere(partition):
                 self._unread.discard(partition)
                 continue
-            at = self.positions.get(partition)
-            if at is None:
-                at = self.positions[partition] = await self.notices.position(partition)
-            run = self._next_received(partition, at)
+            after_seq = self.positions.get(partition)
+            if after_seq is None:
+                after_seq = self.positions[partition] = await self.notices.position(partition)
+            batch = self._next_received(partition, after_seq)
             complete = partition not in self._received and partition not in self._unread
-            if not run and partition in self._unread:
-                run = await self._published(partition, at) or await self._after_failover(partition, at)
-                if not run:
+            if not batch and partition in self._unread:
+                batch = await self._published(partition, after_seq) or await self._after_failover(
+                    partition, after_seq
+                )
+                if not batch:
                     self._unread.discard(partition)
-            if run:
+            if batch:
                 try:
-                    await self._record(partition, run)
+                    await self._record(partition, batch)
                 except Fenced as error:
                     self._leave_to_other(partition, error)
                     continue
@@ -275,11 +282,12 @@ class Planner:
                 return True
         return False
 
-    async def _after_failover(self, partition: int, at: int) -> list[NumberedFact]:
-        """The next facts if the stored position is behind `at`: a failover lost a position that only the old
-        primary had."""
+    async def _after_failover(self, partition: int, after_seq: int) -> list[NumberedFact]:
+        """Return the facts to plan again if a failover has moved the stored position back before
+        `after_seq`.
+        """
         stored = await self.notices.position(partition)
-        if stored >= at:
+        if stored >= after_seq:
             return []
         _log.warning("inbox_went_back", partition=partition, after_seq=stored)
         self.positions[partition] = stored
@@ -296,25 +304,30 @@ class Planner:
 
     async def _still_planned_elsewhere(self, partition: int) -> bool:
         """Whether the position moved since the last check, or there is nothing to plan."""
-        at = await self.notices.position(partition)
-        if self._planned_elsewhere[partition] != at:
-            self._planned_elsewhere[partition] = at
+        after_seq = await self.notices.position(partition)
+        if self._planned_elsewhere[partition] != after_seq:
+            self._planned_elsewhere[partition] = after_seq
             return True
         head = await self.queries.head(partition)
-        if head is None or head.relayed_seq <= at:
+        if head is None or head.relayed_seq <= after_seq:
             return True
         sometimes("planner.takes_up")
-        _log.info("planning_taken_up", partition=partition, after_seq=at)
+        _log.info("planning_taken_up", partition=partition, after_seq=after_seq)
         del self._planned_elsewhere[partition]
         return False
 
-    async def _published(self, partition: int, at: int) -> list[NumberedFact]:
-        """The next published facts. Earlier, the keys of an erased person may still exist."""
+    async def _published(self, partition: int, after_seq: int) -> list[NumberedFact]:
+        """Read the next published facts.
+
+        Unpublished facts must wait, because an erased person's keys may still exist.
+        """
         head = await self.queries.head(partition)
-        if head is None or head.relayed_seq <= at:
+        if head is None or head.relayed_seq <= after_seq:
             return []
-        most = 1 if buggify("planner.short_run") else min(limits.NOTICE_BATCH_MAX, head.relayed_seq - at)
-        return await self.queries.facts(partition, at, most)
+        limit = (
+            1 if buggify("planner.short_run") else min(limits.NOTICE_BATCH_MAX, head.relayed_seq - after_seq)
+        )
+        return await self.queries.facts(partition, after_seq, limit)
 
     def receive(self, published: Published) -> None:
         """Take facts from the feed, or mark their partition to be read from the ledger if there are too
@@ -329,27 +342,30 @@ class Planner:
             received.extend(published.facts)
         self._wake.set()
 
-    def _next_received(self, partition: int, at: int) -> list[NumberedFact]:
-        """The received facts that follow `at` without a gap. After a gap the ledger is to be read."""
+    def _next_received(self, partition: int, after_seq: int) -> list[NumberedFact]:
+        """Return the received facts that follow `after_seq` without a gap.
+
+        On a gap, mark the partition to be read from the ledger.
+        """
         received = self._received.get(partition)
-        run: list[NumberedFact] = []
-        while received and len(run) < limits.NOTICE_BATCH_MAX:
+        batch: list[NumberedFact] = []
+        while received and len(batch) < limits.NOTICE_BATCH_MAX:
             seq = received[0].seq
-            if seq > at + len(run) + 1:
-                if not run:
+            if seq > after_seq + len(batch) + 1:
+                if not batch:
                     sometimes("planner.gap")
                     self._unread.add(partition)
                 break
             fact = received.popleft()
-            if seq == at + len(run) + 1:
-                run.append(fact)
+            if seq == after_seq + len(batch) + 1:
+                batch.append(fact)
         if received is not None and not received:
             del self._received[partition]
-        return run
+        return batch
 
-    async def _record(self, partition: int, run: Sequence[NumberedFact]) -> None:
+    async def _record(self, partition: int, batch: Sequence[NumberedFact]) -> None:
         try:
-            for part in _parts(run):
+            for part in _parts(batch):
                 await self._record_part(partition, part)
         except (Fenced, PortError):
             # Another process moved the position, or the answer was lost: read it again.
@@ -358,16 +374,20 @@ class Planner:
             raise
 
     async def _record_part(self, partition: int, part: Sequence[NumberedFact]) -> None:
-        at = part[0].seq - 1
+        after_seq = part[0].seq - 1
         person = erased(part[0].fact)
         if person is not None:
             sometimes("planner.erased")
             # The position passes an erasure only when all mails of the person are gone: a crash repeats this.
-            theirs = await self.notices.record(partition, at, at, Planned(erased=[person]))
+            erased_notices = await self.notices.record(
+                partition, after_seq, after_seq, Planned(erased=[person])
+            )
             if self.endpoints is not None:  # no notice says that a test mail went to them
                 organizer, channels = part[0].fact.organizer, self.maker.channels
-                theirs += await ids_of_erased_mails(self.endpoints.notification_settings, organizer, channels)
-            await self.forget(theirs, await _notices_naming(self.queries, self.notices, *person))
+                erased_notices += await ids_of_erased_mails(
+                    self.endpoints.notification_settings, organizer, channels
+                )
+            await self.forget(erased_notices, await _notices_naming(self.queries, self.notices, *person))
         planned = Planned()
         self._pinned.clear()
         began_s = self.clock.monotonic_s()
@@ -378,7 +398,7 @@ class Planner:
         for numbered in part:
             await self._plan(numbered, planned)
         await self.maker.route(planned.notices)
-        await self.notices.record(partition, at, part[-1].seq, planned)
+        await self.notices.record(partition, after_seq, part[-1].seq, planned)
         if self.tracer.enabled:
             self._trace(part, began_s)
         self.positions[partition] = part[-1].seq
@@ -387,9 +407,11 @@ class Planner:
     def _trace(self, part: Sequence[NumberedFact], began_s: float) -> None:
         ended_s = self.clock.monotonic_s()
         for numbered in part:
-            if (place := self.tracer.place(numbered.trace)) is not None:
+            if (span_context := self.tracer.place(numbered.trace)) is not None:
                 attributes = {"veltrix.fact": numbered.fact.kind.value, "veltrix.seq": numbered.seq}
-                self.tracer.span("plan notices", SpanKind.CONSUMER, place, began_s, ended_s, attributes)
+                self.tracer.span(
+                    "plan notices", SpanKind.CONSUMER, span_context, began_s, ended_s, attributes
+                )
 
     async def _plan(self, numbered: NumberedFact, planned: Planned) -> None:
         fact = numbered.fact
@@ -404,17 +426,17 @@ class Planner:
         if previous_holders := await previous_holder_addressees(self.queries, fact, people):
             planned.notices += await self.maker.for_people(numbered, previous_holders, planned.notices)
         if people:
-            made = await self.maker.for_people(numbered, people, planned.notices)
+            notices = await self.maker.for_people(numbered, people, planned.notices)
             if delays_payment_request(fact) and await self._is_upgraded(numbered.partition):
-                for notice in made:
+                for notice in notices:
                     if notice.kind == NoticeKind.HELD:
                         self.maker.delay(
                             notice, payment_request_ms(people[0].registration, notice.created_ms)
                         )
             elif delay_ms := result_delay_ms(fact):
-                for notice in made:
+                for notice in notices:
                     self.maker.delay(notice, notice.created_ms + delay_ms)
-            planned.notices += made
+            planned.notices += notices
         order = fact.registration
         # A booking requests its payment itself, so its holds have no addressee.
         is_booked = fact.kind is FactKind.REGISTRATION_HELD and order is not None and order.booking
@@ -440,8 +462,11 @@ class Planner:
             )
 
     async def _is_upgraded(self, partition: int) -> bool:
-        """Until then an operator may go back to release 0.7.0, which cannot send the changes of a fact,
-        and would send a delayed request to pay even after the payment."""
+        """Return whether a rollback to release 0.7.0 is no longer possible.
+
+        That release cannot send the changes of a fact, and would send a delayed payment request even after
+        the payment.
+        """
         if partition not in self._upgraded and partition not in self._pinned:
             head = await self.queries.head(partition)
             if head is not None and head.rules_version >= Since.JOURNAL:
@@ -459,7 +484,7 @@ class Planner:
             planned.notices += self.maker.payment_reminders(numbered, due_ms)
 
     def _announce(self, planned: Planned) -> None:
-        """Count what was recorded, and wake those who work on it."""
+        """Update the metrics, and wake the dispatcher and the fan-out if they have new work."""
         kinds: dict[str, int] = {}
         for notice in planned.notices:
             kinds[notice.kind] = kinds.get(notice.kind, 0) + 1
@@ -507,22 +532,25 @@ class Planner:
 
 
 def _thread(registration: Registration, key_id: str) -> str:
-    """Empty for guests, and where the registration's id says the same: most notices need no index entry."""
+    """Return the thread that orders a notice among the mails about its order.
+
+    It is empty for guests and where it equals the registration id, so most notices need no index entry.
+    """
     thread = thread_of(order_of(registration))
     return thread if thread != registration.id and key_id == registration.box.key_id else ""
 
 
-def _parts(run: Sequence[NumberedFact]) -> Iterator[Sequence[NumberedFact]]:
-    """Splits a run so that each erasure is alone: it must find the notices that were planned before it."""
+def _parts(batch: Sequence[NumberedFact]) -> Iterator[Sequence[NumberedFact]]:
+    """Split a batch so that each erasure is recorded alone: it must find the notices planned before it."""
     start = 0
-    for index, numbered in enumerate(run):
+    for index, numbered in enumerate(batch):
         if numbered.fact.kind is FactKind.PERSON_ERASED:
             if start < index:
-                yield run[start:index]
-            yield run[index : index + 1]
+                yield batch[start:index]
+            yield batch[index : index + 1]
             start = index + 1
-    if start < len(run):
-        yield run[start:]
+    if start < len(batch):
+        yield batch[start:]
 
 
 async def _notices_naming(queries: Queries, notices: Notices, event: str, person: str) -> list[str]:
@@ -535,24 +563,28 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
     async for decision, _ in history_of(queries, event, person):
         if is_id(REGISTRATION, decision.subject):
             attends[decision.subject] = attends.get(decision.subject, False) or decision.kind == _ATTRIBUTE
-    found: list[str] = []
-    for identity, as_attendee in attends.items():
-        registration = await queries.registration(identity)
+    notice_ids: list[str] = []
+    for registration_id, as_attendee in attends.items():
+        registration = await queries.registration(registration_id)
         if registration is None:
             continue
         guests = {ticket.person for ticket in registration.seats}
-        formers = {former.person for former in registration.former_holders or ()}
-        strangers = () if as_attendee or person in formers else formers  # no mail names a later holder
-        given = [
-            received_id(identity, ticket.number) for ticket in registration.seats if ticket.passed_on is True
+        former_holders = {former.person for former in registration.former_holders or ()}
+        unaffected = (
+            () if as_attendee or person in former_holders else former_holders
+        )  # no mail names a later holder
+        transferred_ids = [
+            received_id(registration_id, ticket.number)
+            for ticket in registration.seats
+            if ticket.passed_on is True
         ]
-        for about in (identity, *given):
-            for notice, status, *_ in await notices.of_registration(about):
+        for related_id in (registration_id, *transferred_ids):
+            for notice, status, *_ in await notices.of_registration(related_id):
                 named = notice.kind == NoticeKind.RECEIVED or (
-                    about == identity
+                    related_id == registration_id
                     and (registration.person == person or (as_attendee and notice.recipient not in guests))
                 )
                 is_sent = status is not NoticeStatus.PENDING and not notice.to_endpoint
-                if named and is_sent and notice.recipient not in strangers:
-                    found.append(notice.id)
-    return found
+                if named and is_sent and notice.recipient not in unaffected:
+                    notice_ids.append(notice.id)
+    return notice_ids

@@ -1,7 +1,7 @@
-"""Keeps a mail from leaving while an earlier one of its order may not be planned yet.
+"""Delays a mail while an earlier mail about the same order may not be planned yet.
 
-The notice store orders the mails that it has. But each partition, each notice to everybody of an event and
-the direct mails are planned independently, and after a pause they catch up in any order.
+The notice store only orders the mails that it has. Partitions, fan-outs and direct mails are planned
+independently, and after a pause they catch up in any order.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from veltrix.ports.system import Clock
 
 @dataclass(slots=True)
 class PlanningHorizon:
-    """Everything that happened before `planned_ms` has its notices."""
+    """Tracks `planned_ms`, the time up to which all notices are planned."""
 
     notices: Notices
     queries: Queries
@@ -28,8 +28,11 @@ class PlanningHorizon:
     planned_ms: int = 0
 
     def is_early(self, claimed: Claimed) -> bool:
-        """Whether it may have unplanned predecessors: in its thread, or the cancellation of the event that
-        caused its refund. It does not wait for ever for planning that is stuck."""
+        """Return whether a claimed mail may have unplanned predecessors: in its thread, or the event
+        cancellation that caused its refund.
+
+        The wait is bounded, in case planning is stuck.
+        """
         notice = claimed.notice
         return (
             notice.created_ms > self.planned_ms

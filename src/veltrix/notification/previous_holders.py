@@ -1,8 +1,8 @@
-"""Finds the previous holders who are notified of their money or invoice (`domain/notices.py`).
+"""Finds the previous holders of transferred tickets who are notified about their money or invoice
+(`domain/notices.py`).
 
-Such a notice belongs to the registration that has its recipient's name and address. That may be another one
-than the fact's, even of another occurrence. So their erasure ends the notice, and that of the new holder does
-not.
+Such a notice belongs to the registration that stores the previous holder's name and address, which may differ
+from the fact's. So erasing the previous holder ends the notice, and erasing the new holder does not.
 """
 
 from __future__ import annotations
@@ -48,7 +48,9 @@ async def payers_of_cancelled_event(
 
 
 async def find_previous_holder(queries: Queries, fact: Fact, buyer: Buyer) -> BuyerContact | None:
-    """Their present data. A replica may be behind the fact, and still have them as the holder."""
+    """Return a previous holder's current data, from the fact or the ledger, whichever is newer: a replica
+    may lag behind the fact.
+    """
     versions = [
         registration
         for registration in (fact.registration, await queries.registration(buyer.registration))

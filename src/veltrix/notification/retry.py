@@ -107,7 +107,7 @@ def result_of(
 def _after(
     claimed: Claimed, attempt: Attempt, now_ms: int, entropy: Entropy, schedule: Schedule, hold: bool
 ) -> tuple[NoticeStatus, str, int | None]:
-    """Status, detail and time of the next attempt."""
+    """Return the notice's new status, its detail text, and the time of the next attempt."""
     if attempt.gone:  # dead like everything that waits for this endpoint, so that one replay sends all of it
         return NoticeStatus.DEAD, disabled_detail(attempt.detail), None
     final = _FINAL.get(attempt.sent)
@@ -163,12 +163,12 @@ def delay_ms(
 
 
 def ended(claimed: Claimed, status: NoticeStatus, detail: str, now_ms: int) -> Result:
-    """The notice is over without an attempt."""
+    """Return the result for a notice that ends without an attempt."""
     return Result(claimed.notice.id, claimed.fence, status, detail, now_ms)
 
 
 def put_back(claimed: Claimed, detail: str, now_ms: int, wait_ms: int) -> Result:
-    """Nothing was tried, and the notice is not the reason: it is due again later."""
+    """Return the result that requeues a notice for `wait_ms` without using up an attempt."""
     return Result(claimed.notice.id, claimed.fence, NoticeStatus.PENDING, detail, now_ms, now_ms + wait_ms)
 
 

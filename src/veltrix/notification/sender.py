@@ -1,4 +1,4 @@
-"""What every notification channel has: a sender that prepares and sends its notices."""
+"""The `Sender` protocol, which every notification channel implements."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Sender(Protocol):
 
     @property
     def schedule(self) -> Schedule:
-        """When to try again, and how often."""
+        """The channel's retry schedule."""
         ...
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:

@@ -104,7 +104,7 @@ class NotificationService:
         self._dispatching: asyncio.Task[None] | None = None
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
-        """What is limited in this service, by name: how much is in use, and the limit."""
+        """Return functions for the current usage and the limit of each bounded resource, by name."""
         return self._dispatcher.bounded()
 
     async def start(self) -> None:
@@ -142,9 +142,9 @@ class NotificationService:
         """Whether every published fact is planned and every notice has its final result."""
         if len(self._planner.positions) < self._planner.partitions:
             return False
-        for partition, at in list(self._planner.positions.items()):
+        for partition, position in list(self._planner.positions.items()):
             head = await self._queries.head(partition)
-            if head is not None and head.next_seq - 1 > at:
+            if head is not None and head.next_seq - 1 > position:
                 return False
         if await self._notices.jobs(1):
             return False

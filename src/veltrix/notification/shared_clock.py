@@ -12,14 +12,14 @@ from veltrix.ports.system import Clock
 
 @dataclass(slots=True)
 class SharedClock:
-    """The store's clock, as far as this process knows it.
+    """This process's estimate of the notice store's clock.
 
-    Leases end at a time of day, and the clocks of machines may differ by minutes: a process that is ahead
-    would take notices as lost that others are just sending. `ask` is the store's `now_ms`. Await `agree`
-    before anything that needs the time of day. In between, time goes on by this process's monotonic clock.
+    Leases expire by wall-clock time, and machines may differ by minutes: a process that is ahead would
+    reclaim notices that others are still sending. Await `synchronize` before reading the time. Between
+    synchronizations, time advances by the local monotonic clock.
 
-    `set_back`: times in the store may be in the future, because a clock was wrong when they were written. So
-    it is at the start, and after the store's clock was set back. Whoever corrects them resets it.
+    `set_back` means that stored times may lie in the future. It is true at startup and after the store's
+    clock was moved back, until the caller corrects those times and resets it.
     """
 
     own: Clock
@@ -32,22 +32,27 @@ class SharedClock:
     async def agree(self) -> None:
         """Ask the store for its time, unless that was done recently. Raises the ports' errors, and
         `Unavailable` if the first answer takes too long to be useful."""
-        asked_ms = self._monotonic_ms()
-        if self._agreed_ms is not None and asked_ms - self._agreed_ms < limits.NOTICE_CLOCK_FRESH_S * 1000:
+        requested_ms = self._monotonic_ms()
+        if (
+            self._agreed_ms is not None
+            and requested_ms - self._agreed_ms < limits.NOTICE_CLOCK_FRESH_S * 1000
+        ):
             return
-        theirs_ms = await self.ask()
-        took_ms = self._monotonic_ms() - asked_ms
-        offset_ms = theirs_ms - asked_ms - took_ms // 2
-        # The store read its clock between question and answer, and both count whole milliseconds. A
-        # difference that fits this is kept, or the time would vary with the network's latency.
-        fits = abs(offset_ms - self._offset_ms) <= took_ms / 2 + 1
-        if took_ms > limits.NOTICE_CLOCK_ANSWER_S * 1000 and not (fits and self._agreed_ms is not None):
-            raise Unavailable(f"the store of notices took {took_ms / 1000:.1f} s to say what time it is")
-        if not fits:
+        store_ms = await self.ask()
+        elapsed_ms = self._monotonic_ms() - requested_ms
+        offset_ms = store_ms - requested_ms - elapsed_ms // 2
+        # The store read its clock at some point during the request, in whole milliseconds. Keep the old
+        # offset if it is within that uncertainty, so that the time does not jitter with network latency.
+        is_consistent = abs(offset_ms - self._offset_ms) <= elapsed_ms / 2 + 1
+        if elapsed_ms > limits.NOTICE_CLOCK_ANSWER_S * 1000 and not (
+            is_consistent and self._agreed_ms is not None
+        ):
+            raise Unavailable(f"the store of notices took {elapsed_ms / 1000:.1f} s to say what time it is")
+        if not is_consistent:
             self._offset_ms = offset_ms
-            if asked_ms + offset_ms < self._last_ms - limits.TIME_BACK_MIN_MS:
+            if requested_ms + offset_ms < self._last_ms - limits.TIME_BACK_MIN_MS:
                 self._last_ms, self.set_back = 0, True
-        self._agreed_ms = asked_ms
+        self._agreed_ms = requested_ms
 
     def now_ms(self) -> int:
         """Milliseconds since the epoch, by the store's clock. If that is set back a little, this one stands

@@ -13,11 +13,11 @@ from veltrix.ports.notification.settings import NotificationSettingsStore
 
 @dataclass(frozen=True, slots=True)
 class NotificationStores:
-    """What webhooks, suppressions, custom texts and admin actions need.
+    """The ports for webhooks, suppressions, custom texts and admin actions.
 
-    `deliveries` and `action_executor` belong to the store that also holds the notices. `secret_key` (32
-    bytes) opens what registration sealed for organizers (`sealing.seal_secret`). Without `router`,
-    organizers' mail accounts are not used.
+    `deliveries` and `action_executor` belong to the store that holds the notices. `secret_key` (32 bytes)
+    decrypts the secrets that the registration service stores. Without `router`, organizers' mail accounts are
+    not used.
     """
 
     notification_settings: NotificationSettingsStore

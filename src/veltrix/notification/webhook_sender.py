@@ -39,7 +39,7 @@ from veltrix.ports.system import Clock
 
 
 class Subscription(NamedTuple):
-    """An endpoint gets a fact, or its change at this `position`."""
+    """An endpoint's subscription to a fact (`position` 0), or to the fact's change at `position`."""
 
     endpoint: Endpoint
     kind: str
@@ -48,7 +48,7 @@ class Subscription(NamedTuple):
 
 @dataclass(slots=True)
 class WebhookEndpoints:
-    """A copy of all endpoints and their secrets. `secret_key` opens what registration sealed.
+    """A copy of all endpoints and their secrets. `secret_key` decrypts the secrets.
 
     `refresh` asks the store for its revision, which is cheap, and reads the rest only if that changed. So an
     endpoint whose creation was acknowledged before a fact was decided is known when that fact is planned.
@@ -98,21 +98,21 @@ class WebhookEndpoints:
 
     def subscribed_to(self, numbered: NumberedFact) -> list[Subscription]:
         """The endpoints that get a fact."""
-        theirs = self._by_organizer.get(numbered.fact.organizer)
-        if not theirs or not is_public(numbered.fact):
+        endpoints = self._by_organizer.get(numbered.fact.organizer)
+        if not endpoints or not is_public(numbered.fact):
             return []
         return [
             Subscription(endpoint, numbered.fact.kind.value)
-            for endpoint in theirs
+            for endpoint in endpoints
             if endpoint.enabled and (not endpoint.kinds or numbered.fact.kind in endpoint.kinds)
         ]
 
     def secrets(self, endpoint: str, now_ms: int) -> tuple[str, ...]:
         """The texts of an endpoint's valid secrets, the newest first. Raises `DecryptionError`."""
         return tuple(
-            decrypt_secret(each.sealed, self.secret_key, endpoint, each.id).decode()
-            for each in self._secrets.get(endpoint, ())
-            if each.ends_ms is None or now_ms < each.ends_ms
+            decrypt_secret(secret.sealed, self.secret_key, endpoint, secret.id).decode()
+            for secret in self._secrets.get(endpoint, ())
+            if secret.ends_ms is None or now_ms < secret.ends_ms
         )
 
 
@@ -131,7 +131,7 @@ class WebhookSender:
         """Read the facts, and the endpoints if they changed."""
         await self.endpoints.refresh()
         facts = await self.data_loader.facts(
-            [each.notice for each in claimed if each.notice.partition != ACTION_PARTITION]
+            [claim.notice for claim in claimed if claim.notice.partition != ACTION_PARTITION]
         )
         notices = [claim.notice for claim in claimed]
         return [
@@ -140,7 +140,10 @@ class WebhookSender:
         ]
 
     async def _record_change(self, notice: Notice) -> RecordChange | None:
-        """None also if the actions were restored from an older state, so that the number is another's."""
+        """Return the record change that a notice announces.
+
+        Return None if it has none, or if a restore has reused its action's number.
+        """
         if notice.partition != ACTION_PARTITION or notice.kind not in CHANGE_KINDS:
             return None
         expected = AdminActionKind.WEBHOOK, notice.recipient
@@ -150,12 +153,12 @@ class WebhookSender:
         return None
 
     def holds_unknown(self, target: str) -> bool:
-        """As the organizer chose for the endpoint."""
+        """Return whether the endpoint is configured to hold notices with an unknown outcome."""
         endpoint = self.endpoints.by_id.get(target)
         return endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
 
     async def forget(self, notices: list[str]) -> None:
-        """Nothing is kept."""
+        """Do nothing: no copies of webhooks are stored."""
 
     def _message(
         self, notice: Notice, numbered: NumberedFact | None, change: RecordChange | None

@@ -38,7 +38,7 @@ class CheckMetrics(Protocol):
         """Whether the checker runs in this process."""
 
     def checked(self, invariant: str, violations: int) -> None:
-        """An invariant was checked, with this number of violations."""
+        """Record a check of an invariant and its number of violations."""
 
     def check_round(self, seconds: float) -> None:
         """The duration of a round."""
@@ -48,20 +48,21 @@ class CheckMetrics(Protocol):
 
 
 def unbalanced(balance: Balance) -> list[str]:
-    """Pools whose `taken` differs from the number of held and confirmed seats."""
+    """Describe each pool whose `taken` differs from the number of held and confirmed seats."""
     seats = dict.fromkeys(balance.pools, 0)
-    for category, count in balance.seats.items():
-        for pool in balance.pools_of.get(category, ()):
+    for ticket_type, count in balance.seats.items():
+        for pool in balance.pools_of.get(ticket_type, ()):
             seats[pool] = seats.get(pool, 0) + count
     return [
         f"pool {pool}: {numbers.taken} taken, {seats[pool]} held and confirmed"
         for pool, numbers in balance.pools.items()
-        if numbers.taken != seats[pool] and not is_slot_key(pool)  # the sample counts seats only by category
+        if numbers.taken != seats[pool]
+        and not is_slot_key(pool)  # the sample counts seats only by ticket type
     ]
 
 
 def over_capacity(balance: Balance) -> list[str]:
-    """Pools above their capacity."""
+    """Describe each pool that exceeds its capacity."""
     return [
         f"pool {pool}: {numbers.taken} taken of {numbers.capacity}, at most {numbers.ceiling}"
         for pool, numbers in balance.pools.items()
@@ -69,11 +70,11 @@ def over_capacity(balance: Balance) -> list[str]:
     ]
 
 
-def gaps(what: str, run: Run) -> list[str]:
+def gaps(label: str, run: Run) -> list[str]:
     """Gaps in the newest sequence numbers."""
     if run.whole:
         return []
-    return [f"{run.count} {what} from {run.first} to {run.last}, and the next is {run.following}"]
+    return [f"{run.count} {label} from {run.first} to {run.last}, and the next is {run.following}"]
 
 
 def decreased(before: Head, now: Head) -> list[str]:
@@ -85,8 +86,10 @@ def decreased(before: Head, now: Head) -> list[str]:
     ]
     if now.rules_version < Since.TIME_CORRECTION:
         numbers.append(("log time", before.log_time_ms, now.log_time_ms))
-    found = [f"the term went from {before.term} back to {now.term}"] if now.term < before.term else []
-    return found + [f"the {name} went from {was} back to {at}" for name, was, at in numbers if at < was]
+    violations = [f"the term went from {before.term} back to {now.term}"] if now.term < before.term else []
+    return violations + [
+        f"the {name} went from {old} back to {new}" for name, old, new in numbers if new < old
+    ]
 
 
 @dataclass(slots=True)
@@ -137,7 +140,7 @@ class Checker:
         """Run one round of checks."""
         recent: set[str] = set()
         unplanned: dict[int, int] = {}
-        most = max(1, limits.CHECK_NOTICES // self.partitions)
+        limit = max(1, limits.CHECK_NOTICES // self.partitions)
         for partition in range(self.partitions):
             head = await self.queries.head(partition)
             if head is None:
@@ -146,10 +149,10 @@ class Checker:
             await self._gaps(partition)
             planned = await self.notices.position(partition)
             unplanned[partition] = max(0, head.relayed_seq - planned)
-            after = max(0, min(planned, head.relayed_seq) - most)
-            facts = await self.queries.facts(partition, after, most)
-            recent.update(each.fact.event for each in facts)
-            await self._check_notices([each for each in facts if each.seq <= planned])
+            after = max(0, min(planned, head.relayed_seq) - limit)
+            facts = await self.queries.facts(partition, after, limit)
+            recent.update(numbered.fact.event for numbered in facts)
+            await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
         self.metrics.unplanned(unplanned)
         await self._balances(sorted(recent)[-limits.CHECK_EVENTS :])
 
@@ -170,11 +173,11 @@ class Checker:
     async def _check_notices(self, facts: Iterable[NumberedFact]) -> None:
         """Check that facts have a notice for everyone they concern."""
         for numbered in facts:
-            for registration in {each.registration.id for each in addressees(numbered.fact)}:
-                noticed = await self.notices.of_registration(registration)
+            for registration in {addressee.registration.id for addressee in addressees(numbered.fact)}:
+                notices = await self.notices.of_registration(registration)
                 seqs = {
                     notice.seq
-                    for notice, *_ in noticed
+                    for notice, *_ in notices
                     if notice.partition == numbered.partition
                     or notice.is_delayed_request
                     or notice.is_delayed_result
@@ -189,15 +192,18 @@ class Checker:
                 )
 
     async def _is_of_this_release(self, numbered: NumberedFact) -> bool:
-        """Whether a fact was decided by the newest rules, which are adopted only when no older process is
-        left. An earlier release may have planned the others, and told fewer people."""
+        """Return whether a fact was decided by the newest rules, which are adopted only when no older process
+        is left.
+
+        Older facts may have been planned by a release that notified fewer people.
+        """
         decided = await self.queries.decision(numbered.command)
         return decided is None or decided[0].rules_version >= limits.NEWEST_RULES
 
     async def _balances(self, recent: Iterable[str]) -> None:
-        """Check the seats of recently changed events and of some others in turn.
+        """Check the seat counts of recently changed events, and of other events in rotation.
 
-        Counting takes time with each seat. After many were counted, the next rounds leave it out.
+        The cost grows with the number of seats, so the check pauses in proportion to how many it counted.
         """
         if self.clock.monotonic_s() < self._rests_until_s:
             return
@@ -212,11 +218,11 @@ class Checker:
                 self._found("pools_within_capacity", over_capacity(balance), event=event)
         self._rests_until_s = self.clock.monotonic_s() + counted / limits.CHECK_SEATS_PER_S
 
-    def _found(self, invariant: str, violations: list[str], **where: str | int) -> None:
+    def _found(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""
         self.metrics.checked(invariant, len(violations))
-        for found in violations:
-            key = (invariant, str(sorted(where.items())))
+        for violation in violations:
+            key = (invariant, str(sorted(location.items())))
             if key not in self._logged and len(self._logged) < _LOGGED_MAX:
                 self._logged.add(key)
-                _log.error("invariant_violated", invariant=invariant, found=found, **where)
+                _log.error("invariant_violated", invariant=invariant, found=violation, **location)

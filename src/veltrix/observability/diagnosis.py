@@ -30,7 +30,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
     @property
     def sentence(self) -> str:
-        """Both in one, for the log."""
+        """The problem and its remedy as one sentence, for the log."""
         return f"{self.problem}; {self.remedy}" if self.remedy else self.problem
 
 
@@ -74,30 +74,33 @@ EXPLAINED: Final[Mapping[str, tuple[str, str]]] = {
 
 def is_ready(checks: Mapping[str, bool]) -> bool:
     """Whether a process with these checks is ready."""
-    return all(holds for name, holds in checks.items() if name not in OPTIONAL)
+    return all(passes for name, passes in checks.items() if name not in OPTIONAL)
 
 
 def diagnosed(checks: Mapping[str, bool], found: Iterable[Diagnosis] = ()) -> list[Diagnosis]:
-    """All problems: those that were found, then the failing checks that none of them explains.
+    """Return the given diagnoses, followed by one for each failing check that they do not explain.
 
-    Their number is limited, and they are masked like log lines.
+    The list is truncated, and masked like log lines.
     """
-    listed = list(dict.fromkeys(found))
-    explained = {one.check for one in listed}
-    for name, holds in checks.items():
-        if not holds and name not in explained:
-            listed.append(Diagnosis(name, *EXPLAINED.get(name, (f"the check {name} fails", "read its log"))))
+    diagnoses = list(dict.fromkeys(found))
+    explained = {diagnosis.check for diagnosis in diagnoses}
+    for name, passes in checks.items():
+        if not passes and name not in explained:
+            diagnoses.append(
+                Diagnosis(name, *EXPLAINED.get(name, (f"the check {name} fails", "read its log")))
+            )
     return [
-        Diagnosis(one.check, mask_text(one.problem), one.remedy) for one in listed[: limits.DIAGNOSES_SHOWN]
+        Diagnosis(diagnosis.check, mask_text(diagnosis.problem), diagnosis.remedy)
+        for diagnosis in diagnoses[: limits.DIAGNOSES_SHOWN]
     ]
 
 
 def of_error(check: str, what: str, error: str, remedy: str = "") -> Diagnosis:
     """A diagnosis from an error of a port. Its own remedy, a second sentence or the part after the last
     semicolon, replaces `remedy`."""
-    problem, _, own = error.partition(". ") if ". " in error else error.rpartition("; ")
-    if problem and own:
-        return Diagnosis(check, f"{what}: {problem}", (own[0].lower() + own[1:]).rstrip("."))
+    problem, _, own_remedy = error.partition(". ") if ". " in error else error.rpartition("; ")
+    if problem and own_remedy:
+        return Diagnosis(check, f"{what}: {problem}", (own_remedy[0].lower() + own_remedy[1:]).rstrip("."))
     return Diagnosis(check, f"{what}: {error}", remedy)
 
 
@@ -120,5 +123,5 @@ def partitions_of(numbers: Sequence[int]) -> str:
             runs[-1].append(number)
         else:
             runs.append([number])
-    said = ", ".join(f"{run[0]} to {run[-1]}" if len(run) > 1 else str(run[0]) for run in runs)
-    return f"partition{'s' if len(numbers) > 1 else ''} {said}"
+    ranges = ", ".join(f"{run[0]} to {run[-1]}" if len(run) > 1 else str(run[0]) for run in runs)
+    return f"partition{'s' if len(numbers) > 1 else ''} {ranges}"

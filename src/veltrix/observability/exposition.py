@@ -38,25 +38,25 @@ def _exposed(family: AnyFamily) -> ExposedMetric:
     metric = family.metric
     labels = list(metric.labels)
     if metric.type is Type.HISTOGRAM:
-        spread = HistogramMetricFamily(metric.name, metric.meaning, labels=labels)
+        histogram = HistogramMetricFamily(metric.name, metric.meaning, labels=labels)
         for values, child in family.items():
             assert isinstance(child, Histogram)
-            spread.add_metric(list(values), buckets=_cumulative(child), sum_value=child.total)
-        return spread
-    make = CounterMetricFamily if metric.type is Type.COUNTER else GaugeMetricFamily
-    number = make(metric.name, metric.meaning, labels=labels)
+            histogram.add_metric(list(values), buckets=_cumulative(child), sum_value=child.total)
+        return histogram
+    family_class = CounterMetricFamily if metric.type is Type.COUNTER else GaugeMetricFamily
+    number = family_class(metric.name, metric.meaning, labels=labels)
     for values, child in family.items():
         assert isinstance(child, Number)
         number.add_metric(list(values), child.value)
     return number
 
 
-def _cumulative(spread: Histogram) -> list[tuple[str, float]]:
+def _cumulative(histogram: Histogram) -> list[tuple[str, float]]:
     """Cumulative buckets: each counts all values up to its bound."""
     buckets: list[tuple[str, float]] = []
     count = 0
-    for bound, own in zip((*spread.bounds, math.inf), spread.counts, strict=True):
-        count += own
+    for bound, bucket_count in zip((*histogram.bounds, math.inf), histogram.counts, strict=True):
+        count += bucket_count
         buckets.append(("+Inf" if bound == math.inf else repr(bound), float(count)))
     return buckets
 
@@ -82,8 +82,8 @@ class _Lines:
                 lines.append(f"{prefixes[0]}{_shown(child.value)}\n")
                 continue
             count = 0
-            for prefix, own in zip(prefixes, child.counts, strict=False):
-                count += own
+            for prefix, bucket_count in zip(prefixes, child.counts, strict=False):
+                count += bucket_count
                 lines.append(f"{prefix}{count}.0\n")
             lines.append(f"{prefixes[-2]}{count}.0\n{prefixes[-1]}{_shown(child.total)}\n")
 
@@ -123,19 +123,19 @@ class _Processes(Collector):
         self._others = others
 
     def collect(self) -> Iterable[ExposedMetric]:
-        """One metric each."""
-        found = list(ProcessCollector(registry=None).collect())
+        """Return the process metrics, summed over all processes."""
+        metrics = list(ProcessCollector(registry=None).collect())
         for process in self._others():
-            theirs = ProcessCollector(pid=partial(int, process), registry=None).collect()
-            values = {sample.name: sample.value for metric in theirs for sample in metric.samples}
-            for metric in found:
+            other_metrics = ProcessCollector(pid=partial(int, process), registry=None).collect()
+            values = {sample.name: sample.value for metric in other_metrics for sample in metric.samples}
+            for metric in metrics:
                 metric.samples = [
                     sample
                     if sample.name == _START
                     else sample._replace(value=sample.value + values.get(sample.name, 0.0))
                     for sample in metric.samples
                 ]
-        return found
+        return metrics
 
 
 class Page:

@@ -31,7 +31,7 @@ class HotEvents:
         self._before_s = 0.0
 
     def count(self, event: str, outcome: str) -> None:
-        """One more command of the event."""
+        """Count a command for an event."""
         counts = self._now.get(event)
         if counts is None:
             if len(self._now) >= self._most:
@@ -51,7 +51,7 @@ class HotEvents:
             {
                 "event": event,
                 "commands": counts[0],
-                **{name: counts[place] for place, name in enumerate(self._places, 1)},
+                **{name: counts[index] for index, name in enumerate(self._places, 1)},
                 "per_second": round(counts[0] / span_s, 3) if span_s else 0.0,
             }
             for event, counts in ranked
@@ -79,7 +79,7 @@ class HotEvents:
             self._now, self._began_s = {}, now_s
         total = {event: list(counts) for event, counts in self._before.items()}
         for event, counts in self._now.items():
-            have = total.setdefault(event, [0, 0, 0])
-            for place, count in enumerate(counts):
-                have[place] += count
+            sums = total.setdefault(event, [0, 0, 0])
+            for index, count in enumerate(counts):
+                sums[index] += count
         return self._before_s + (now_s - self._began_s), total

@@ -29,6 +29,6 @@ class Lag:
         while marks and marks[0][0] <= next_offset:
             marks.popleft()
         if len(marks) > limits.LAG_MARKS_MAX:  # after many minutes, every other sample is enough
-            kept = [mark for place, mark in enumerate(marks) if place % 2 == 0 or place == len(marks) - 1]
+            kept = [mark for index, mark in enumerate(marks) if index % 2 == 0 or index == len(marks) - 1]
             self._marks = marks = deque(kept)
         return now_s - marks[0][1] if marks and end_offset > next_offset else 0.0

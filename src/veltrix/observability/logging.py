@@ -60,33 +60,35 @@ class Logger:
         return Logger({**self._fields, **fields})
 
     def debug(self, message: str, /, **fields: Any) -> None:
-        """Details for troubleshooting; not logged by default."""
+        """Log details for troubleshooting, which are hidden by default."""
         if _State.level <= DEBUG:
             self._write(DEBUG, message, fields)
 
     def info(self, message: str, /, **fields: Any) -> None:
-        """A change that may interest an operator later."""
+        """Log a change that may interest an operator later."""
         if _State.level <= INFO:
             self._write(INFO, message, fields)
 
     def warning(self, message: str, /, **fields: Any) -> None:
-        """A problem that was handled."""
+        """Log a problem that was handled."""
         if _State.level <= WARNING:
             self._write(WARNING, message, fields)
 
     def error(self, message: str, /, **fields: Any) -> None:
-        """A problem that needs an operator."""
+        """Log a problem that needs an operator."""
         if _State.level <= ERROR:
             self._write(ERROR, message, fields)
 
     def exception(self, message: str, /, **fields: Any) -> None:
-        """Like `error`, with the current exception."""
+        """Log an error with the current exception."""
         if _State.level <= ERROR:
             fields.setdefault("exc_info", True)
             self._write(ERROR, message, fields)
 
     def trouble(self, message: str, /, least_s: float, most_s: float) -> Trouble:
-        """Log and time retries, with a delay that grows from `least_s` to `most_s` seconds."""
+        """Return a backoff that logs failures as `message`, with delays from `least_s` to `most_s`
+        seconds.
+        """
         return Trouble(self, message, least_s, most_s)
 
     def enabled(self, level: int) -> bool:
@@ -101,7 +103,7 @@ class Logger:
 
 
 class Trouble:
-    """Retry delays and their log lines: the first failure is a warning, further ones are debug lines."""
+    """Exponential backoff with logging: the first failure is a warning, and further ones are debug lines."""
 
     __slots__ = ("_least_s", "_log", "_message", "_most_s", "_tries")
 
@@ -114,14 +116,14 @@ class Trouble:
 
     def again(self, error: Exception, **fields: Any) -> float:
         """Log a failure and return the delay before the next attempt, which doubles each time."""
-        tell = self._log.debug if self._tries else self._log.warning
-        tell(self._message, error=str(error), **fields)
+        log = self._log.debug if self._tries else self._log.warning
+        log(self._message, error=str(error), **fields)
         wait_s = self._least_s * (1 << min(self._tries, _DOUBLED_MAX))
         self._tries += 1
         return min(wait_s, self._most_s)
 
     def over(self) -> None:
-        """Log the recovery after failures."""
+        """Reset the delay, and log the recovery if there were failures."""
         if self._tries:
             self._log.info("works_again", after=self._message, tries=self._tries)
             self._tries = 0

@@ -60,7 +60,7 @@ class MergedPage:
             for name, family in self._shown.items()
             if family.metric.type is not Type.GAUGE
         }
-        """What processes that ended have counted."""
+        """The final counter and histogram values of processes that have ended."""
 
     def render(self, accept: str, others: Mapping[str, Values]) -> tuple[bytes, str]:
         """The body and content type for an Accept header. `others` are values by process."""
@@ -89,11 +89,11 @@ def _add(values: Values, families: Mapping[str, AnyFamily]) -> None:
                 child.value = _joined(name, child.value, value) if known else value
             else:
                 assert isinstance(value, tuple), name
-                child.counts = [one + other for one, other in zip(child.counts, value[0], strict=True)]
+                child.counts = [left + right for left, right in zip(child.counts, value[0], strict=True)]
                 child.total += value[1]
 
 
-def _joined(name: str, one: float, other: float) -> float:
+def _joined(name: str, left: float, right: float) -> float:
     if name in _LEAST:
-        return min(one, other)
-    return max(one, other) if name in _GREATEST else one + other
+        return min(left, right)
+    return max(left, right) if name in _GREATEST else left + right

@@ -32,7 +32,7 @@ AnyFamily = Family[Number] | Family[Histogram]
 
 
 def _attempted(read: Callable[[], T]) -> T | None:
-    """The value, or None on an error: while a process stops, the rest of the page must still work."""
+    """Return a reading, or None on an error: while a process stops, the rest of the page must still work."""
     try:
         return read()
     except Exception as error:
@@ -176,10 +176,10 @@ class EngineMetrics:
         for family, count in zip(self._kafka_clients, figures[:6], strict=True):
             family.child(client).set(count)
         up, *others = self._kafka_brokers
-        for broker, of_broker in figures.brokers.items():
-            if of_broker.up is not None:  # unknown: keep the last state
-                up.child(client, broker).set(of_broker.up)
-            for family, value in zip(others, of_broker[1:], strict=True):
+        for broker, statistics in figures.brokers.items():
+            if statistics.up is not None:  # unknown: keep the last state
+                up.child(client, broker).set(statistics.up)
+            for family, value in zip(others, statistics[1:], strict=True):
                 family.child(client, broker).set(value)
         for labels, child in up.items():
             if labels[0] == client and labels[1] not in figures.brokers:
@@ -193,7 +193,7 @@ class EngineMetrics:
     def engines_up(self, read: Callable[[], Mapping[str, bool]]) -> None:
         """Register the state of engines."""
         self._readings.table(
-            self._engine_up, lambda: {(name,): float(answers) for name, answers in read().items()}
+            self._engine_up, lambda: {(name,): float(is_up) for name, is_up in read().items()}
         )
 
     def certificates(self, not_after_s: Mapping[str, float]) -> None:
@@ -227,7 +227,7 @@ class EngineMetrics:
 
     def readiness(self, read: Callable[[], Mapping[str, bool]]) -> None:
         """Register the checks of /readyz."""
-        self._readings.table(self._ready, lambda: {(name,): float(holds) for name, holds in read().items()})
+        self._readings.table(self._ready, lambda: {(name,): float(passes) for name, passes in read().items()})
 
     def problems(self, diagnose: Callable[[], list[Diagnosis]]) -> None:
         """Register the list of current problems."""
@@ -614,7 +614,7 @@ class Metrics(EngineMetrics):
 
     # -- the page --------------------------------------------------------------------------------
     def reads(self, name: str, read: Callable[[], float]) -> None:
-        """Register a function that reads a gauge of `gauge`."""
+        """Register a function that supplies one of the named gauges when the page is rendered."""
         self._readings.number(self._gauges[name], read)
 
     def page(self, accept: str = "") -> tuple[bytes, str]:
@@ -635,8 +635,8 @@ class Metrics(EngineMetrics):
 
     def _rank_events(self) -> None:
         rates = self.hot.rates(len(catalogue.HOT_RANKS))
-        for place, rank in enumerate(catalogue.HOT_RANKS):
-            self._hot_rate.child(rank).set(rates[place] if place < len(rates) else 0.0)
+        for index, rank in enumerate(catalogue.HOT_RANKS):
+            self._hot_rate.child(rank).set(rates[index] if index < len(rates) else 0.0)
 
 
 class NullMetrics(Metrics):

@@ -21,7 +21,7 @@ Renderer = Callable[[Fields], str]
 
 
 def pipeline(render: Renderer, stream: TextIO) -> Sink:
-    """The output to `stream`. It never raises, as logging must not stop the program."""
+    """Return a sink that writes to `stream`. It never raises, as logging must not stop the program."""
 
     def sink(level: int, entry: Fields) -> None:
         try:
@@ -67,7 +67,7 @@ def exception_text(exception: Any) -> str:
 
 
 def json_renderer() -> Renderer:
-    """One JSON object per line."""
+    """Return a renderer that writes one JSON object per line."""
     encode = msgspec.json.Encoder(enc_hook=str).encode
 
     def render(entry: Fields) -> str:
@@ -77,7 +77,7 @@ def json_renderer() -> Renderer:
 
 
 def console_renderer(colours: bool) -> Renderer:
-    """Lines for people: time, level and message, then the fields."""
+    """Return a human-readable renderer: time, level and message, then the fields."""
     import structlog
 
     console = structlog.dev.ConsoleRenderer(colors=colours, event_key="message", timestamp_key="time")

@@ -10,7 +10,7 @@ from veltrix.observability.diagnosis import Diagnosis
 
 
 class ProblemKind(StrEnum):
-    """The values are metric labels, and the `check` of a diagnosis."""
+    """The kind of a problem, used as a metric label and as the `check` of a diagnosis."""
 
     BACKUP_FAILED = "backup_failed"
     BACKUP_OLD = "backup_old"
@@ -37,7 +37,7 @@ def provider_down(provider: str) -> Diagnosis:
 
 
 def stalled_work(oldest_due_s: Mapping[str, float]) -> Iterator[Diagnosis]:
-    """`oldest_due_s` has the age of the oldest due item, by kind of work."""
+    """Yield a diagnosis if any work is stalled, given the age of the oldest due item of each kind."""
     stalled = [
         f"{kind} for {age_s:,.0f} s" for kind, age_s in oldest_due_s.items() if age_s > limits.STALLED_AFTER_S
     ]

@@ -34,11 +34,11 @@ class Inhibition(NamedTuple):
         sources = [f'alertname = "{self.source}"']
         if self.service:
             sources.append(f'service = "{self.service}"')
-        shown: dict[str, object] = {
+        rule: dict[str, object] = {
             "source_matchers": sources,
             "target_matchers": [f'alertname =~ "{"|".join(self.targets)}"'],
         }
-        return shown | ({"equal": list(self.equal)} if self.equal else {})
+        return rule | ({"equal": list(self.equal)} if self.equal else {})
 
 
 # Mute alerts that follow from another one.

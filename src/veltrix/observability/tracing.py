@@ -65,8 +65,8 @@ def parse(text: str | None) -> Traceparent | None:
     match = _VERSION_00.fullmatch(text)
     if match is None:
         return None
-    version, trace_id, span_id, flags, more = match.groups()
-    if version == "ff" or (version == "00" and more is not None):
+    version, trace_id, span_id, flags, extra = match.groups()
+    if version == "ff" or (version == "00" and extra is not None):
         return None
     if trace_id == _NO_TRACE or span_id == _NO_SPAN:
         return None
@@ -75,8 +75,8 @@ def parse(text: str | None) -> Traceparent | None:
 
 def trace_id_of(header: str) -> str:
     """The trace id of a stored context; "" if there is none."""
-    found = parse(header)
-    return "" if found is None else found.trace_id
+    context = parse(header)
+    return "" if context is None else context.trace_id
 
 
 def _nonzero(random: bytes) -> bytes:
@@ -130,12 +130,12 @@ class Tracer:
         """The context of a header if it is sampled, else None."""
         if not self.enabled or not header.endswith("1"):
             return None
-        found = parse(header)
-        return found if found is not None and found.sampled else None
+        context = parse(header)
+        return context if context is not None and context.sampled else None
 
     def begin(self) -> Traceparent:
-        """The context for the first span of a new trace; record it with `own`."""
-        assert self._entropy is not None, "only a tracer that is on begins traces"
+        """The context for the first span of a new trace; record it with `record_span`."""
+        assert self._entropy is not None, "tracing must be enabled"
         return make(self._entropy.token(ENTROPY_BYTES))
 
     def span(
@@ -150,10 +150,10 @@ class Tracer:
         failed: str = "",
     ) -> Traceparent:
         """Record a child span of `parent` and return its context. Times are monotonic seconds."""
-        assert self._entropy is not None, "only a tracer that is on records"
-        own = parent.child(self._entropy.token(SPAN_ENTROPY_BYTES))
-        self.own(own, parent.span_id, name, kind, began_s, ended_s, attributes, links, failed)
-        return own
+        assert self._entropy is not None, "tracing must be enabled"
+        context = parent.child(self._entropy.token(SPAN_ENTROPY_BYTES))
+        self.own(context, parent.span_id, name, kind, began_s, ended_s, attributes, links, failed)
+        return context
 
     def own(
         self,
@@ -168,7 +168,7 @@ class Tracer:
         failed: str = "",
     ) -> None:
         """Record the span with this context, such as a request's. An empty `parent_id` starts a trace."""
-        assert self._sink is not None, "only a tracer that is on records"
+        assert self._sink is not None, "tracing must be enabled"
         epoch_ns = self._epoch()
         self._sink(
             Span(

@@ -60,5 +60,5 @@ def _key(key: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    shown = (_ESCAPES.get(one) or (one if one.isprintable() else f"\\U{ord(one):08x}") for one in text)
-    return f'"{"".join(shown)}"'
+    escaped = (_ESCAPES.get(char) or (char if char.isprintable() else f"\\U{ord(char):08x}") for char in text)
+    return f'"{"".join(escaped)}"'

@@ -34,7 +34,7 @@ Step = Callable[[str, int, int], None]
 """Called with the current step, how much of it is done, and the total."""
 OnFact = Callable[[NumberedFact], None]
 _COLLECTED_EVERY: Final = 20_000
-"""Commands after which garbage is collected. What is left is the replayed ledger, and not searched again."""
+"""The number of commands between garbage collections. Surviving objects are not scanned again."""
 _REPORTED_EVERY: Final = 1_000
 
 
@@ -42,11 +42,9 @@ class _NoClock:
     """A clock that stands still: commit times are not compared."""
 
     def now_ms(self) -> int:
-        """Never."""
         return 0
 
     def monotonic_s(self) -> float:
-        """Never."""
         return 0.0
 
 
@@ -97,7 +95,6 @@ class AuditReport:
             self.reason = "a draw does not follow the protocol"
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`."""
         return {"verdict": "PASS" if self.passed else "FAIL", **asdict(self)}
 
 
@@ -107,26 +104,31 @@ async def audit(log: Log, ledger: LedgerRows, step: Step, on_fact: OnFact = lamb
 
     Raises `Mismatch` if the log is shorter than the ledger.
     """
-    async with aclosing(ledger.rows()) as theirs:  # an open generator would fail when the event loop closes
+    async with aclosing(
+        ledger.rows()
+    ) as stored_rows:  # an open generator would fail when the event loop closes
         with _garbage_left():
-            return await _audited(log, ledger, theirs, step, on_fact)
+            return await _audited(log, ledger, stored_rows, step, on_fact)
 
 
 @contextmanager
 def _garbage_left() -> Iterator[None]:
-    """Leave it to `_replay` to collect garbage. Python would search the whole replayed ledger again and
-    again, which takes a fifth of the time."""
-    collecting = gc.isenabled()
+    """Disable automatic garbage collection, which would rescan the replayed ledger and take a fifth of the
+    time.
+
+    `_replay` collects explicitly.
+    """
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        if collecting:
+        if was_enabled:
             gc.enable()
 
 
 async def _audited(
-    log: Log, ledger: LedgerRows, theirs: AsyncIterator[Row], step: Step, on_fact: OnFact
+    log: Log, ledger: LedgerRows, stored_rows: AsyncIterator[Row], step: Step, on_fact: OnFact
 ) -> AuditReport:
     report = AuditReport()
     replayed = MemoryLedger(clock=_NoClock())
@@ -135,11 +137,11 @@ async def _audited(
             report.before_checkpoint = await rebuild_checkpoint(ledger, replayed, log.identity, on_fact)
         except (Rejected, WireError, LookupError) as error:
             return AuditReport(reason=f"the decisions and facts from before this log are damaged: {error!r}")
-    row = await anext(theirs, None)
+    row = await anext(stored_rows, None)
     heads: list[Row] = []
     while row is not None and row[0] == "partitions":
         heads.append(row)
-        row = await anext(theirs, None)
+        row = await anext(stored_rows, None)
     ends = {_int(values[0]): _int(values[2]) for _, values in heads}
     total = sum(ends.values()) - first * len(ends)
     for partition, end in ends.items():
@@ -150,11 +152,11 @@ async def _audited(
         )
         report.commands += end - first
     report.partitions = len(ends)
-    ours = replayed.own_rows()
+    replayed_rows = replayed.own_rows()
     for head in heads:
-        if not _compare(report, head, next(ours, None)):
+        if not _compare(report, head, next(replayed_rows, None)):
             return report
-    await _compare_all(report, row, theirs, ours, replayed.row_count(), step)
+    await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step)
     return report
 
 
@@ -183,8 +185,8 @@ async def _replay(
     )
     collected_at = head.next_offset
     while state.next_offset < end:
-        most = min(limits.READ_BATCH_MAX, end - state.next_offset)
-        records = await log.read(partition, state.next_offset, most, limits.READ_WAIT_S)
+        limit = min(limits.READ_BATCH_MAX, end - state.next_offset)
+        records = await log.read(partition, state.next_offset, limit, limits.READ_WAIT_S)
         if not records:
             raise Mismatch(
                 f"partition {partition}: the ledger decided up to offset {end}, but the log ends at "
@@ -206,14 +208,14 @@ async def _replay(
 async def _compare_all(
     report: AuditReport,
     first: Row | None,
-    theirs: AsyncIterator[Row],
-    ours: Iterator[Row],
+    stored_rows: AsyncIterator[Row],
+    replayed_rows: Iterator[Row],
     total: int,
     step: Step,
 ) -> None:
     row, done = first, report.partitions
     while True:
-        other = next(ours, None)
+        other = next(replayed_rows, None)
         if row is None and other is None:
             return
         if not _compare(report, row, other):
@@ -221,16 +223,16 @@ async def _compare_all(
         done += 1
         if done % _REPORTED_EVERY == 0:
             step("Comparing", done, total)
-        row = await anext(theirs, None)
+        row = await anext(stored_rows, None)
 
 
-def _compare(report: AuditReport, theirs: Row | None, ours: Row | None) -> bool:
-    if theirs == ours:
-        assert theirs is not None
-        report.rows[theirs[0]] = report.rows.get(theirs[0], 0) + 1
+def _compare(report: AuditReport, stored: Row | None, replayed: Row | None) -> bool:
+    if stored == replayed:
+        assert stored is not None
+        report.rows[stored[0]] = report.rows.get(stored[0], 0) + 1
         return True
-    table = theirs[0] if theirs is not None else ours[0] if ours is not None else ""
-    report.difference = Difference(table, _show(theirs), _show(ours))
+    table = stored[0] if stored is not None else replayed[0] if replayed is not None else ""
+    report.difference = Difference(table, _show(stored), _show(replayed))
     report.reason = f"ledger and replay differ in table {table}"
     return False
 

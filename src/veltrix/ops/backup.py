@@ -1,7 +1,7 @@
-"""`veltrix backup`: copies the data directory of a running deployment on one machine.
+"""`veltrix backup`: copies the data directory of a running single-machine deployment.
 
-A backup is a data directory of its own. It has another name until it is complete. So a backup that was killed
-is never taken for one, and the next backup removes it.
+A backup is itself a data directory. Its name ends in `.incomplete` until it is finished, so an interrupted
+backup is never mistaken for a complete one, and the next backup removes it.
 """
 
 from __future__ import annotations
@@ -41,9 +41,11 @@ _NAMED: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 _LONGEST_S: Final = 24 * 3600.0
 _FIRST: Final = ("journal.db", "ledger.db")
 _LAST: Final = ("log.db", VAULT)
-"""Files may be milliseconds apart. What the log has beyond the others is decided and planned again; what the
-others had beyond the log would be lost. The vault needs the keys of everything in the log. A journal that was
-ahead of the ledger would be rebuilt."""
+"""The copy order, because the files' snapshots may be milliseconds apart.
+
+Extra log records are decided and planned again, whereas anything ahead of the log would be lost. The vault
+needs the keys of everything in the log. A journal that is ahead of the ledger would be rebuilt.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,11 +78,11 @@ class BackupReport:
 async def back_up(
     config: Config, parent: Path, keys: Path | None, keep: int | None, step: Step, *, audited: bool = True
 ) -> BackupReport:
-    """Make a backup in a new directory below `parent`, named after the present time (UTC).
+    """Create a backup in a new directory under `parent`, named after the current UTC time.
 
-    `keys` is another parent, for the files that make the data readable. `keep` is the number of backups that
-    stay. Raises `Mismatch` if the data directory is not whole, and `Unavailable` if files cannot be read or
-    written. A failure is noted in the data directory, from where it reaches the operator.
+    `keys` is a separate parent directory for the master key and the vault. `keep` is the number of backups to
+    retain. Raises `Mismatch` if the data directory is incomplete, and `Unavailable` on I/O errors. A failure
+    is also recorded in the data directory, so that the operator is alerted.
     """
     failure = "it was interrupted"
     try:
@@ -103,36 +105,38 @@ async def _back_up(
 ) -> BackupReport:
     DataDirectory.of(config).refuse_incomplete()
     parents = list(dict.fromkeys([keys or parent, parent]))
-    for each in parents:
-        each.mkdir(parents=True, exist_ok=True, mode=0o700)
+    for directory in parents:
+        directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     _remove_unfinished(parents, released=keep is not None)
     name = _new_name(parents)
-    made: list[Path] = []
+    created: list[Path] = []
     with ExitStack() as locks:
         try:
-            made.extend(_begun(each / name, locks) for each in parents)
-            report = await _made(config, made[-1], made[0], step, audited=audited)
-            for number, each in enumerate(parents):  # the keys first: a backup with its own name is complete
-                made[number] = made[number].rename(each / name)
-                sync_directory(each)
+            created.extend(_begun(directory / name, locks) for directory in parents)
+            report = await _made(config, created[-1], created[0], step, audited=audited)
+            for number, directory in enumerate(parents):  # keys first: the final name means complete
+                created[number] = created[number].rename(directory / name)
+                sync_directory(directory)
         except BaseException:  # a full disk would otherwise stay full
-            for each in made:
-                shutil.rmtree(each, ignore_errors=True)
+            for directory in created:
+                shutil.rmtree(directory, ignore_errors=True)
             raise
     if report is None or report.passed:
-        remember(config.data.directory, made[-1].absolute())
+        remember(config.data.directory, created[-1].absolute())
     removed = 0
     if keep is not None and (report is None or report.passed):
         removed = _remove_old(parents, keep)
-    size = sum(file.stat().st_size for each in made for file in each.rglob("*") if file.is_file())
-    return BackupReport(made[-1], made[0], size, removed, report)
+    size = sum(
+        file.stat().st_size for directory in created for file in directory.rglob("*") if file.is_file()
+    )
+    return BackupReport(created[-1], created[0], size, removed, report)
 
 
 def remember(data: Path, backup: Path) -> None:
     """Note in the data directory which backup is its latest, and how old it is."""
     write_durably(data / LATEST_BACKUP, f"{backup}\n".encode())
-    made_s = (backup / FINISHED).stat().st_mtime
-    os.utime(data / LATEST_BACKUP, (made_s, made_s))
+    finished_s = (backup / FINISHED).stat().st_mtime
+    os.utime(data / LATEST_BACKUP, (finished_s, finished_s))
 
 
 def _new_name(parents: list[Path]) -> str:
@@ -147,9 +151,9 @@ def _new_name(parents: list[Path]) -> str:
         moment += timedelta(seconds=1)
 
 
-def _begun(place: Path, locks: ExitStack) -> Path:
+def _begun(directory: Path, locks: ExitStack) -> Path:
     """The new directory for an unfinished backup, locked so that no other backup removes it."""
-    unfinished = place.with_name(f"{place.name}{INCOMPLETE}")
+    unfinished = directory.with_name(f"{directory.name}{INCOMPLETE}")
     unfinished.mkdir(mode=0o700)
     with suppress(Unavailable):  # some network file systems have no locks
         locks.enter_context(DataDirectoryLock(unfinished))
@@ -157,17 +161,17 @@ def _begun(place: Path, locks: ExitStack) -> Path:
 
 
 async def _made(
-    config: Config, place: Path, keys_place: Path, step: Step, *, audited: bool
+    config: Config, directory: Path, keys_directory: Path, step: Step, *, audited: bool
 ) -> AuditReport | None:
     """Copy everything, and audit the copy."""
     data = config.data.directory
     sources = in_order(data.glob("*.db"))
-    targets = [(keys_place if source.name == VAULT else place) / source.name for source in sources]
+    targets = [(keys_directory if source.name == VAULT else directory) / source.name for source in sources]
     copy_databases(sources, targets, lambda done, total: step("Copying", done, total))
-    copy_file(config.secrets.master_key_file, keys_place / MASTER_KEY)
-    copy_uploads(data, place, max(place.parent.glob(f"*Z/{FILES}"), default=None))
+    copy_file(config.secrets.master_key_file, keys_directory / MASTER_KEY)
+    copy_uploads(data, directory, max(directory.parent.glob(f"*Z/{FILES}"), default=None))
     for mail in (data / "spool").rglob("*.eml"):
-        copy = place / mail.relative_to(data)
+        copy = directory / mail.relative_to(data)
         try:
             copy.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             shutil.copyfile(mail, copy)
@@ -182,8 +186,8 @@ async def _made(
                 if await is_damaged(source):
                     raise damaged(source)
                 raise Unavailable(f"the copy of {source} is damaged; check the disk of {target.parents[1]}")
-        report = await _audited(place, step)
-    _finish(place, targets)
+        report = await _audited(directory, step)
+    _finish(directory, targets)
     return report
 
 
@@ -212,15 +216,15 @@ async def _audited(directory: Path, step: Step) -> AuditReport:
 
 def copy_file(source: Path, target: Path) -> None:
     """Copy a file completely or not at all, readable by its owner only. Raises `Unavailable`."""
-    new = target.with_name(f".{target.name}.new")
+    temporary = target.with_name(f".{target.name}.new")
     try:
         target.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        with source.open("rb") as read, new.open("wb") as written:
-            new.chmod(0o600)
-            shutil.copyfileobj(read, written, 1 << 20)
-            written.flush()
-            os.fsync(written.fileno())
-        new.replace(target)
+        with source.open("rb") as reader, temporary.open("wb") as writer:
+            temporary.chmod(0o600)
+            shutil.copyfileobj(reader, writer, 1 << 20)
+            writer.flush()
+            os.fsync(writer.fileno())
+        temporary.replace(target)
     except OSError as error:
         raise Unavailable(f"{source} cannot be copied to {target}: {error.strerror}") from error
 
@@ -237,55 +241,58 @@ def copy_uploads(source: Path, target: Path, previous: Path | None = None) -> No
             copy_file(original, copy)
 
 
-def _finish(place: Path, files: Iterable[Path]) -> None:
-    """Record what belongs to the backup, so that a part of it is not taken for all."""
+def _finish(directory: Path, files: Iterable[Path]) -> None:
+    """List the backup's files and their sizes, so that a partial copy can be detected."""
     for ending in ("-wal", "-shm"):  # readers leave them behind, empty
-        for file in place.glob(f"*{ending}"):
+        for file in directory.glob(f"*{ending}"):
             file.unlink()
-    about = {
+    manifest = {
         "version": __version__,
         "made_at": datetime.now(UTC).isoformat(timespec="seconds"),
         "files": {file.name: file.stat().st_size for file in files},
     }
-    write_durably(place / FINISHED, f"{json.dumps(about)}\n".encode())
+    write_durably(directory / FINISHED, f"{json.dumps(manifest)}\n".encode())
 
 
 def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
     """The finished and unfinished backups below `parent` with their names, the oldest first."""
-    for each in sorted(parent.iterdir()):
-        name = each.name.removesuffix(INCOMPLETE)
-        if _NAMED.fullmatch(name) and each.is_dir():
-            yield name, each
+    for path in sorted(parent.iterdir()):
+        name = path.name.removesuffix(INCOMPLETE)
+        if _NAMED.fullmatch(name) and path.is_dir():
+            yield name, path
 
 
 def _remove_unfinished(parents: list[Path], *, released: bool) -> None:
-    """Remove what killed backups left. With `released` also those of version 0.1.0, which have the names of
-    finished ones; a directory that has only keys belongs to a backup elsewhere."""
+    """Remove the remains of interrupted backups.
+
+    With `released`, also remove those of version 0.1.0, which lack the `.incomplete` suffix. A directory with
+    only keys is kept, because it belongs to a backup elsewhere.
+    """
     for parent in parents:
-        for name, place in list(_backups(parent)):
-            if place.name.endswith(INCOMPLETE):
-                if _in_use(place):
+        for name, directory in list(_backups(parent)):
+            if directory.name.endswith(INCOMPLETE):
+                if _in_use(directory):
                     continue
-            elif not released or (place / FINISHED).exists() or not (place / "ledger.db").exists():
+            elif not released or (directory / FINISHED).exists() or not (directory / "ledger.db").exists():
                 continue
             with suppress(OSError):  # such as another user's; it does not keep this backup from being made
                 _remove(parents if parent == parents[-1] else [parent], name)
 
 
-def _in_use(place: Path) -> bool:
+def _in_use(directory: Path) -> bool:
     """Whether a running backup writes there."""
     try:
-        with DataDirectoryLock(place):
+        with DataDirectoryLock(directory):
             return False
     except Mismatch:
         return True
     except Unavailable:  # some network file systems have no locks
-        return time.time() - place.stat().st_mtime < _LONGEST_S
+        return time.time() - directory.stat().st_mtime < _LONGEST_S
 
 
 def _remove_old(parents: list[Path], keep: int) -> int:
     """Remove the oldest backups, and their keys."""
-    complete = [name for name, place in _backups(parents[-1]) if (place / FINISHED).is_file()]
+    complete = [name for name, directory in _backups(parents[-1]) if (directory / FINISHED).is_file()]
     old = complete[:-keep]
     for name in old:
         _remove(parents, name)
@@ -293,7 +300,10 @@ def _remove_old(parents: list[Path], keep: int) -> int:
 
 
 def _remove(parents: list[Path], name: str) -> None:
-    """Remove a backup and its keys. From the first step on it is unfinished, in case this is killed."""
+    """Remove a backup and its keys.
+
+    The backup is first marked as incomplete, in case the removal is interrupted.
+    """
     finished, unfinished = parents[-1] / name, parents[-1] / f"{name}{INCOMPLETE}"
     if finished.exists():
         finished.rename(unfinished)

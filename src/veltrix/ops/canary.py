@@ -51,8 +51,8 @@ class Api:
         if method == "POST":
             request.add_header("idempotency-key", secrets.token_hex(16))
         try:
-            with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as answer:
-                return answer.status, json.loads(answer.read(_ANSWER_MAX_BYTES) or b"null")
+            with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
+                return response.status, json.loads(response.read(_ANSWER_MAX_BYTES) or b"null")
         except HTTPError as error:
             with error:
                 text = error.read(_ANSWER_MAX_BYTES)
@@ -63,14 +63,14 @@ class Api:
         except (OSError, ValueError) as error:
             raise Refused(f"{self.url} does not answer: {getattr(error, 'reason', None) or error}") from error
 
-    def must(self, what: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
-        """The document of a successful request. Raises `Refused` with the error otherwise."""
+    def must(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
+        """Send a request and return its JSON body. Raises `Refused` unless it succeeds."""
         status, document = self.ask(method, path, body, public=public)
         if status == 202:
-            raise Refused(f"{what} was accepted, but not decided in time: nobody decides, or too slowly")
+            raise Refused(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
         if status not in (200, 201):
             detail = document.get("detail", "") if isinstance(document, dict) else ""
-            raise Refused(f"{what} failed with {status}{f': {detail}' if detail else ''}")
+            raise Refused(f"{step} failed with {status}{f': {detail}' if detail else ''}")
         return document
 
 
@@ -79,16 +79,16 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     began_s = time.monotonic()
     event = str(api.must("creating an event", "POST", "/v1/events", _event())["id"])
     api.must("opening it", "POST", f"/v1/events/{event}/open")
-    made_s = time.monotonic() - began_s
+    created_s = time.monotonic() - began_s
     body = {"contact": {"name": "Canary", "email": address, "locale": "en"}, "seats": [{"category": "std"}]}
     began_s = time.monotonic()
-    answer = api.must("registering", "POST", f"/v1/events/{event}/registrations", body, public=True)
+    response = api.must("registering", "POST", f"/v1/events/{event}/registrations", body, public=True)
     decided_s = time.monotonic() - began_s
-    registration = answer.get("registration", {})
+    registration = response.get("registration", {})
     if registration.get("status") != "confirmed":
         raise Refused(f"the registration is {registration.get('status', 'undecided')}, not confirmed")
     results = [
-        ok("canary: an event", f"created and opened in {made_s:.2f} s"),
+        ok("canary: an event", f"created and opened in {created_s:.2f} s"),
         ok("canary: a registration", f"decided and answered in {decided_s:.2f} s")
         if decided_s <= DECIDED_WITHIN_S
         else warning(
@@ -105,21 +105,23 @@ async def told(registration: str, statuses: Statuses, within_s: float = TOLD_WIT
     import asyncio
 
     name, began_s = "canary: its notice", time.monotonic()
-    found: list[tuple[str, str, str]] = []
+    notices: list[tuple[str, str, str]] = []
     while time.monotonic() - began_s < within_s:
-        found = await statuses(registration)
-        if found and all(status == "accepted" for _, status, _ in found):
-            channels = ", ".join(sorted({channel for channel, *_ in found}))
+        notices = await statuses(registration)
+        if notices and all(status == "accepted" for _, status, _ in notices):
+            channels = ", ".join(sorted({channel for channel, *_ in notices}))
             return ok(name, f"accepted by {channels} in {time.monotonic() - began_s:.1f} s")
-        if any(status in ("refused", "dead", "suppressed") for _, status, _ in found):
+        if any(status in ("refused", "dead", "suppressed") for _, status, _ in notices):
             break
         await asyncio.sleep(_POLL_S)
-    if not found:
+    if not notices:
         return failed(
             name, f"none was created within {within_s:g} s", "check that notification runs, and its log"
         )
-    said = "; ".join(f"{channel}: {status}{f' ({why})' if why else ''}" for channel, status, why in found)
-    return failed(name, said, "check the mail server; veltrix trace shows each attempt")
+    summary = "; ".join(
+        f"{channel}: {status}{f' ({detail})' if detail else ''}" for channel, status, detail in notices
+    )
+    return failed(name, summary, "check the mail server; veltrix trace shows each attempt")
 
 
 def cancel_event(api: Api, event: str) -> CheckResult:

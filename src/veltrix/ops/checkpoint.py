@@ -60,7 +60,9 @@ async def rebuild_checkpoint(
 
 
 def _batches(decisions: Sequence[Decision]) -> Iterator[list[Decision]]:
-    """A batch has consecutive offsets, and changes an event only at its start, as in processing."""
+    """Split decisions into batches as processing does: offsets are consecutive, and only the first
+    decision may change an event.
+    """
     batch: list[Decision] = []
     for decision in decisions:
         if batch and (

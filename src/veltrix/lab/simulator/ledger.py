@@ -24,7 +24,7 @@ Write = tuple[int, str, tuple[Any, ...]]
 
 @dataclass(slots=True)
 class LedgerBehaviour:
-    """How unreliable the ledger is: shares of its writes, and seconds. Reads may be `behind_s` old."""
+    """The ledger's fault settings: probabilities per write, and durations. `behind_s` is the replica lag."""
 
     reset_before: float = 0.0
     reset_after: float = 0.0
@@ -100,7 +100,7 @@ class EngineLedger(MemoryLedger):
 
     def lose_since(self, mark: int) -> None:
         """Fail over to a standby that has nothing newer than the mark."""
-        assert self.replica is not None, "only what is replicated can fail over"
+        assert self.replica is not None, "failover requires a replica"
         if mark == self.version:
             return
         for number in range(mark, self.version):
@@ -108,7 +108,7 @@ class EngineLedger(MemoryLedger):
         self._wrote("")
         self.replica, self.applied = MemoryLedger(clock=self._replica_clock), 0
         self._catch_up(self.version)
-        # The new primary and its replica must not share rows that change: the latter applies all of it anew.
+        # The new primary must not share mutable rows with its replica, so a new replica replays all writes.
         self._tables = self.replica._tables
         self.replica, self.applied = MemoryLedger(clock=self._replica_clock), 0
         self.on_lost()
@@ -146,4 +146,4 @@ def _at_once(coroutine: Coroutine[Any, Any, Any]) -> None:
         coroutine.send(None)
     except StopIteration:
         return
-    raise AssertionError("the ledger in memory waits")
+    raise AssertionError("the in-memory ledger must not suspend")

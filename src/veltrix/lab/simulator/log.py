@@ -25,8 +25,11 @@ LEADER_STEP_MS: Final = 20_000
 
 @dataclass(slots=True)
 class LogBehaviour:
-    """How unreliable the log is: shares of appends, the number of latest records that a fetch does not return
-    yet, seconds."""
+    """The log's fault settings.
+
+    `ambiguous` and `duplicated` are probabilities per append, and `lag` is the number of newest records that
+    a fetch omits.
+    """
 
     shown_late_s: float = 0.0
     ambiguous: float = 0.0
@@ -62,10 +65,10 @@ class _Fetch:
     reply: Reply
     over: bool = False
 
-    def end(self, found: list[LogRecord], error: PortError | None = None) -> None:
-        """Answer it, once."""
+    def end(self, records: list[LogRecord], error: PortError | None = None) -> None:
+        """Complete the fetch with records or an error."""
         self.over = True
-        self.reply(found, error)
+        self.reply(records, error)
 
 
 class LogEngine(MemoryLog):
@@ -92,11 +95,11 @@ class LogEngine(MemoryLog):
 
     def grow(self, partitions: int) -> None:
         """Add partitions; they cannot be removed."""
-        standing = self._identity.partitions
-        if partitions < standing:
-            raise Mismatch(f"the log has {standing} partitions: set at least {standing}")
+        current = self._identity.partitions
+        if partitions < current:
+            raise Mismatch(f"the log has {current} partitions: set at least {current}")
         self._identity = LogIdentity(self._identity.topic_id, partitions, self._identity.generation)
-        for _ in range(partitions - standing):
+        for _ in range(partitions - current):
             self._records.append([])
             self._waiting.append(set())
             self._synced.append(0)
@@ -105,7 +108,7 @@ class LogEngine(MemoryLog):
             self._unanswered.append([])
             self._fetches.append([])
 
-    # -- what is asked over the network ----------------------------------------------------------
+    # -- request handlers ------------- ----------------------------------------------------------
 
     def take(self, partition: int, record: Record, reply: Reply) -> None:
         """Append a record. The answer comes when it is synced."""
@@ -130,20 +133,20 @@ class LogEngine(MemoryLog):
             self._unanswered[partition].append((appended, reply))
         self._sync_soon(partition)
 
-    def fetch(self, partition: int, offset: int, most: int, wait_s: float, reply: Reply) -> None:
+    def fetch(self, partition: int, offset: int, limit: int, wait_s: float, reply: Reply) -> None:
         """Return visible records, or wait for the first one."""
         try:
             end = len(self._of(partition))
             if not 0 <= offset <= end:
-                self._slice(partition, offset, most)
-            found = self._shown(partition, offset, most)
+                self._slice(partition, offset, limit)
+            records = self._shown(partition, offset, limit)
         except PortError as error:
             reply(None, error)
             return
-        if found or wait_s <= 0:
-            reply(found, None)
+        if records or wait_s <= 0:
+            reply(records, None)
             return
-        fetch = _Fetch(partition, offset, most, reply)
+        fetch = _Fetch(partition, offset, limit, reply)
         self._fetches[partition].append(fetch)
         self._loop.later(self._server.process, wait_s, self._end_fetch, fetch)
 
@@ -156,7 +159,7 @@ class LogEngine(MemoryLog):
         else:
             reply((0, self.shown[partition]), None)
 
-    # -- what befalls it -------------------------------------------------------------------------
+    # -- faults -------- -------------------------------------------------------------------------
 
     def lose_tail(self) -> None:
         """Lose unsynced records, all or some of them: the power failed, or another broker leads."""
@@ -212,8 +215,8 @@ class LogEngine(MemoryLog):
             self._loop.later(self._server.process, late_s * self._random.random(), self._show, partition, end)
         else:
             self._show(partition, end)
-        answers, self._unanswered[partition] = self._unanswered[partition], []
-        for appended, reply in answers:
+        pending, self._unanswered[partition] = self._unanswered[partition], []
+        for appended, reply in pending:
             reply(appended, None)
 
     def _show(self, partition: int, end: int) -> None:
@@ -225,15 +228,15 @@ class LogEngine(MemoryLog):
         self.shown[partition] = end
         waiting, self._fetches[partition] = self._fetches[partition], []
         for fetch in waiting:
-            found = self._shown(partition, fetch.offset, fetch.most)
-            if found:
-                fetch.end(found)
+            records = self._shown(partition, fetch.offset, fetch.most)
+            if records:
+                fetch.end(records)
             else:
                 self._fetches[partition].append(fetch)
 
-    def _shown(self, partition: int, offset: int, most: int) -> list[LogRecord]:
-        most = min(most, self.shown[partition] - self.behaviour.lag - offset)
-        return self._slice(partition, offset, most) if most > 0 else []
+    def _shown(self, partition: int, offset: int, limit: int) -> list[LogRecord]:
+        limit = min(limit, self.shown[partition] - self.behaviour.lag - offset)
+        return self._slice(partition, offset, limit) if limit > 0 else []
 
     def _end_fetch(self, fetch: _Fetch) -> None:
         if not fetch.over:
@@ -247,11 +250,11 @@ class LogEngine(MemoryLog):
             fetches.clear()
 
 
-def _at_once(appending: Any) -> Appended:
-    """Return what the memory log returns; it never waits."""
+def _at_once(coroutine: Any) -> Appended:
+    """Run an append of the in-memory log, which never suspends, and return its result."""
     try:
-        appending.send(None)
+        coroutine.send(None)
     except StopIteration as done:
         appended: Appended = done.value
         return appended
-    raise AssertionError("the log in memory waits")
+    raise AssertionError("the in-memory log must not suspend")

@@ -24,7 +24,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 SOON_S: Final = 0.0625
-Item = Any  # a call (a callback and its arguments) and its context; no call in a handle that was cancelled
+Item = Any  # (call, context); the call is None in a cancelled handle
 Timer = tuple[float, int, "SimProcess", Item]
 
 
@@ -93,13 +93,16 @@ class SimProcess:
         self.number = number
         self.ended = False
         self.paused = False
-        self.stood_s = -1.0  # when it last went on after a pause
+        self.stood_s = -1.0  # when the process last resumed after a pause
         self.step_s = 0.0
         """Virtual time that one callback takes. Above zero the host is slow."""
         self.ready: deque[Item] = deque()
         self.resting = False
         self.idle = True
-        """It has no pending callback and is able to run: whoever adds one must wake it."""
+        """Whether the process can run but has no pending callback.
+
+        Code that adds one must wake the process.
+        """
         self.tasks: list[asyncio.Task[Any]] = []
         self.tasks_kept = 0
         self.context = Context()
@@ -123,11 +126,11 @@ class _Handle(list[Any]):
         self[0] = None
 
 
-# To a type checker asyncio's loop is abstract in forty methods, most of them sockets: none exists here.
+# The base class has forty abstract methods, mostly for sockets, that this loop does not implement.
 _EventLoop: Any = Any if TYPE_CHECKING else asyncio.AbstractEventLoop
 
 
-class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
+class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
     """The loop. Observers, faults and the test itself run in the process `outside`."""
 
     _over = True
@@ -176,19 +179,19 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
 
     def unless(
         self,
-        answer: asyncio.Future[Any],
+        future: asyncio.Future[Any],
         process: SimProcess,
-        patience_s: float,
+        timeout_s: float,
         callback: Callable[..., object],
     ) -> None:
-        """Call `callback(answer)` on behalf of a process unless `answer` is done in time.
+        """Call `callback(future)` on behalf of a process unless `future` is done within the timeout.
 
-        It nearly always is. So waiters with the same time limit share one queue and one timer.
+        Timeouts are rare, so waiters with the same timeout share one queue and one timer.
         """
-        line = self._patient[patience_s]
-        if not line:
-            self.later(self.outside, patience_s, self._give_up, line)
-        line.append((self.now_s + patience_s, answer, process, callback))
+        waiters = self._patient[timeout_s]
+        if not waiters:
+            self.later(self.outside, timeout_s, self._give_up, waiters)
+        waiters.append((self.now_s + timeout_s, future, process, callback))
 
     def crash(self, process: SimProcess) -> None:
         """End a process between two of its callbacks."""
@@ -249,23 +252,23 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
             for process in self._everyone:
                 process.tasks.clear()
                 process.ready.clear()
-            for kept in (waiting, self._everyone, self._discarded, self.timers, self._awake):
-                kept.clear()
+            for container in (waiting, self._everyone, self._discarded, self.timers, self._awake):
+                container.clear()
 
     close = dispose
 
-    def _until(self, done: asyncio.Future[Any], most_s: float) -> None:
+    def _until(self, done: asyncio.Future[Any], deadline_s: float) -> None:
         with self._running():
-            self._draw(done, most_s)
+            self._draw(done, deadline_s)
 
-    def _draw(self, done: asyncio.Future[Any], most_s: float) -> None:
-        """Run one callback of a random process after the other until `done` is.
+    def _draw(self, done: asyncio.Future[Any], deadline_s: float) -> None:
+        """Run callbacks of randomly chosen processes until the future `done` completes.
 
-        Time advances to the next timer when no process has anything to do. A timer that is alone at its
-        instant runs at once.
+        Time advances to the next timer when all processes are idle. If only one timer is due, it runs without
+        being queued.
         """
         random, processes, timers, finished = self._random.random, self._awake, self.timers.soon, done.done
-        pop, still_max = heapq.heappop, self.steps + STILL_MAX
+        pop, step_limit = heapq.heappop, self.steps + STILL_MAX
         while not finished():
             if processes:
                 process = processes[0] if len(processes) == 1 else processes[int(random() * len(processes))]
@@ -286,15 +289,15 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
                 if call is None or process.ended:
                     continue
                 if when_s > self.now_s:
-                    if when_s > most_s:
-                        raise Stalled(f"not done at {most_s:.0f} simulated seconds")
-                    self.now_s, still_max = when_s, self.steps + STILL_MAX
+                    if when_s > deadline_s:
+                        raise Stalled(f"not done at {deadline_s:.0f} simulated seconds")
+                    self.now_s, step_limit = when_s, self.steps + STILL_MAX
                 if not process.idle or (timers and timers[0][0] <= self.now_s):
                     self._enqueue(process, item)
                     self._awaken()
                     continue
             self.steps = steps = self.steps + 1
-            if steps > still_max:
+            if steps > step_limit:
                 raise Stalled(f"{STILL_MAX} steps at {self.now_s:.6f} s: something goes in a circle")
             if process.step_s:
                 self._rest(process)
@@ -303,20 +306,20 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
             except (SystemExit, KeyboardInterrupt):
                 raise
             except BaseException as error:
-                name = getattr(call[0], "__qualname__", "")  # and no address: histories are compared
+                name = getattr(call[0], "__qualname__", "")  # no repr: addresses differ between runs
                 self.call_exception_handler({"message": f"in {name}", "exception": error})
 
-    def _give_up(self, line: deque[_Patient]) -> None:
-        """Time out the first waiters of a queue that have no answer."""
-        while line:
-            until_s, answer, process, callback = line[0]
-            if not answer.done():
+    def _give_up(self, waiters: deque[_Patient]) -> None:
+        """Time out the overdue waiters of a queue, and set a timer for the next pending one."""
+        while waiters:
+            until_s, future, process, callback = waiters[0]
+            if not future.done():
                 if until_s > self.now_s:
-                    self.post(self.outside, until_s, self._give_up, line)
+                    self.post(self.outside, until_s, self._give_up, waiters)
                     return
                 if not process.ended:
-                    self._enqueue(process, ((callback, answer), process.context))
-            line.popleft()
+                    self._enqueue(process, ((callback, future), process.context))
+            waiters.popleft()
 
     def _awaken(self) -> None:
         """Queue the calls of all timers that are due at this instant."""
@@ -361,8 +364,8 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
         events._set_running_loop(self)
         try:
             with ExitStack() as stack:
-                for surrounding in self.environment:
-                    stack.enter_context(surrounding())
+                for context_manager in self.environment:
+                    stack.enter_context(context_manager())
                 yield
         finally:
             events._set_running_loop(None)
@@ -380,33 +383,35 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
         else:
             _ = self.spawn(process, _closing(generator))
 
-    # -- what asyncio asks of a loop -------------------------------------------------------------
+    # -- asyncio's loop interface -- -------------------------------------------------------------
 
     def time(self) -> float:
         """Return virtual seconds since the start."""
         return self.now_s
 
     def call_soon(self, *call: Any, context: Context | None = None) -> asyncio.Handle:
-        """Run it when the process gets its turn. Futures and tasks pass a context and never cancel the
-        call."""
+        """Schedule a call for its process's next turn.
+
+        Futures and tasks pass a context and never cancel the call, so they need no handle.
+        """
         item = _Handle((call, copy_context())) if context is None else (call, context)
         process = item[1].get(CURRENT_PROCESS, self.outside)
         process.ready.append(item)
         if process.idle:
             process.idle = False
             self._awake.append(process)
-        return item  # type: ignore[return-value]  # to whoever cancels, it is one
+        return item  # type: ignore[return-value]  # callers only use `cancel`
 
     def call_later(self, delay: float, *call: Any, context: Context | None = None) -> asyncio.TimerHandle:
-        """Run it after some virtual seconds."""
+        """Schedule a call after `delay` virtual seconds."""
         if context is None:
             context = copy_context()
         timer = _Handle((call, context))
         self.timers.set(self.now_s + delay, context.get(CURRENT_PROCESS, self.outside), timer)
-        return timer  # type: ignore[return-value]  # to whoever cancels, it is one
+        return timer  # type: ignore[return-value]  # callers only use `cancel`
 
     def call_at(self, when: float, *call: Any, context: Context | None = None) -> asyncio.TimerHandle:
-        """Run it at a virtual time."""
+        """Schedule a call at a virtual time."""
         return self.call_later(when - self.now_s, *call, context=context)
 
     def create_task(
@@ -417,13 +422,13 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # as said above
             process = CURRENT_PROCESS.get(self.outside)
         else:
             process = context.get(CURRENT_PROCESS, self.outside)
-        name = name or process.host  # asyncio would number it, through all runs of this process
+        name = name or process.host  # asyncio's default names depend on earlier runs
         task: asyncio.Task[Any] = asyncio.Task(coro, loop=self, name=name, context=context)
         # Keep waiting tasks alive, or garbage collection would run their `finally` after a crash.
         tasks = process.tasks
         tasks.append(task)
         if len(tasks) > 2 * process.tasks_kept + 64:
-            tasks[:] = [each for each in tasks if not each.done()]
+            tasks[:] = [other for other in tasks if not other.done()]
             process.tasks_kept = len(tasks)
         return task
 

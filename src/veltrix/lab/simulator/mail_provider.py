@@ -1,4 +1,4 @@
-"""The organizer's own mail account, at a provider with a quota, an outage, and mails that come back."""
+"""Simulates the provider of an organizer's own mail account, with a quota, an outage and bounces."""
 
 from __future__ import annotations
 

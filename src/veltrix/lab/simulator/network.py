@@ -78,7 +78,7 @@ class Server:
 
 
 class _Call:
-    """A request and its way back: calling it with a result or an error sends the answer."""
+    """A request in flight. Calling the object with a result or an error sends the response."""
 
     __slots__ = ("answer", "caller", "epoch", "network", "server", "writes")
 
@@ -114,8 +114,8 @@ class _Call:
     def give_up(self, answer: asyncio.Future[Any]) -> None:
         """Time out the caller."""
         if not answer.done():
-            wrong = OutcomeUnknown if self.writes else Unavailable
-            answer.set_exception(wrong(f"{self.server.name} does not answer"))
+            error_type = OutcomeUnknown if self.writes else Unavailable
+            answer.set_exception(error_type(f"{self.server.name} does not answer"))
 
 
 class Network:
@@ -153,9 +153,9 @@ class Network:
 
     def unclog(self, source: str, target: str) -> None:
         """Deliver the messages that were held back, in random order."""
-        kept = self.clogs.pop((source, target), [])
-        self.chance.shuffle(kept)
-        for process, call in kept:
+        held_back = self.clogs.pop((source, target), [])
+        self.chance.shuffle(held_back)
+        for process, call in held_back:
             self.carry(source, process, 0.0, 0.0, call)
 
     def heal(self) -> None:
@@ -191,14 +191,14 @@ class Network:
         """Call `handle(*args, reply)` at the server, which may reply at any time. `late_s` delays the request
         further."""
         loop = self.loop
-        me = CURRENT_PROCESS.get(loop.outside)
-        answer: asyncio.Future[Any] = loop.create_future()
-        self.calls[me.host, server.name] += 1
-        call = _Call(self, me, server, answer, writes)
-        loop.unless(answer, me, patience_s, call.give_up)
+        caller = CURRENT_PROCESS.get(loop.outside)
+        response: asyncio.Future[Any] = loop.create_future()
+        self.calls[caller.host, server.name] += 1
+        call = _Call(self, caller, server, response, writes)
+        loop.unless(response, caller, patience_s, call.give_up)
         late_s += server.delay_s
-        self.carry(me.host, server.process, self.behaviour.lost, late_s, (call.arrive, handle, args))
-        return answer
+        self.carry(caller.host, server.process, self.behaviour.lost, late_s, (call.arrive, handle, args))
+        return response
 
     def send(self, host: str, to: SimProcess, *call: Any) -> None:
         """Send a call that arrives once or is lost."""
@@ -226,7 +226,7 @@ class Network:
         else:
             late_s += behaviour.latency_s * (0.5 + chance.random())
         arrives_s = self.loop.now_s + late_s
-        if self._ordered:  # as on one connection; else as on many
+        if self._ordered:  # as on a single TCP connection
             arrives_s = max(self._last_s.get((source, to), 0.0), arrives_s)
             self._last_s[source, to] = arrives_s
         self.loop.timers.set(arrives_s, to, (call, to.context))
@@ -240,15 +240,15 @@ def _whole(effect: Callable[[], Coroutine[Any, Any, Any]], reply: Reply) -> None
     except StopIteration as done:
         reply(done.value, None)
     except PortError as error:
-        reply(None, error.with_traceback(None))  # whoever asked is elsewhere, and need not keep these frames
+        reply(None, error.with_traceback(None))  # the remote caller does not need the frames
     else:
-        raise AssertionError("an effect waits for something")
+        raise AssertionError("an effect must not suspend")
 
 
-def _settle(answer: asyncio.Future[Any], result: Any, error: PortError | None) -> None:
-    if answer.done():
+def _settle(response: asyncio.Future[Any], result: Any, error: PortError | None) -> None:
+    if response.done():
         return
     if error is None:
-        answer.set_result(result)
+        response.set_result(result)
     else:
-        answer.set_exception(error)
+        response.set_exception(error)

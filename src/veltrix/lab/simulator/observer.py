@@ -1,6 +1,7 @@
-"""Observes the engines' state at every write, and what leaves processing.
+"""Checks invariants at every write to the simulated stores, and for every published fact and reply.
 
-It sits between the network and the memory adapters and changes nothing. No process could see this much.
+The observer wraps the in-memory adapters without changing their behaviour. A complaint is a message that
+describes a violated invariant.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class EngineObserver:
         cluster.topic.on_replied = self._replying
 
     def say(self, complaints: Iterable[str]) -> None:
-        """Keep complaints, with the time."""
+        """Record violations with the current time."""
         for complaint in complaints:
             if len(self.complaints) < COMPLAINTS_MAX:
                 self.complaints.append(f"{complaint} (at {self._cluster.loop.time():.3f} s)")
@@ -72,18 +73,18 @@ class EngineObserver:
         self._steps.announced.clear()
         self.claims = claims
 
-    def _appending(self, real: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
-        async def appending(partition: int, record: Any) -> Any:
-            appended = await real(partition, record)
+    def _appending(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+        async def append(partition: int, record: Any) -> Any:
+            appended = await original(partition, record)
             self.appended_s[partition, appended.offset] = self._cluster.loop.time()
             return appended
 
-        return appending
+        return append
 
-    def _looking(self, name: str, real: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
-        async def looked(*args: Any) -> Any:
+    def _looking(self, name: str, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+        async def write(*args: Any) -> Any:
             try:
-                done = await real(*args)
+                result = await original(*args)
             except Fenced:
                 if name == "take_over":
                     self._refused(*args)
@@ -95,9 +96,9 @@ class EngineObserver:
                 self.say(self._steps.committed(changes.partition, changes.term))
             elif name == "relayed":
                 self._marked(*args)
-            return done
+            return result
 
-        return looked
+        return write
 
     def _look(self) -> None:
         """Check every partition's position and every pool that changed. Rows are replaced, never changed."""
@@ -109,10 +110,10 @@ class EngineObserver:
                 heads[number] = head, decisions, facts
                 self.say(self._steps.head(head, decisions, facts))
         pools = tables.pools
-        new = [name for name, pool in pools.items() if self._pools.get(name) is not pool]
-        if new:
-            self._pools.update((name, pools[name]) for name in new)
-            self.say(self._steps.pools(_pool(name, pools[name]) for name in new))
+        changed = [name for name, pool in pools.items() if self._pools.get(name) is not pool]
+        if changed:
+            self._pools.update((name, pools[name]) for name in changed)
+            self.say(self._steps.pools(_pool(name, pools[name]) for name in changed))
 
     def _lost(self) -> None:
         """Handle a failover of the ledger that lost writes."""
@@ -136,47 +137,47 @@ class EngineObserver:
     def _marked(self, partition: int, _: Term, seq: int, __: object) -> None:
         self.say(self._steps.relayed(partition, seq, self._published.get(partition, 0)))
 
-    def _recording(self, real: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
-        async def recorded(partition: int, after_seq: int, upto_seq: int, planned: Any) -> Any:
+    def _recording(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+        async def record(partition: int, after_seq: int, upto_seq: int, planned: Any) -> Any:
             before = self._positions.get(partition, 0)
-            done = await real(partition, after_seq, upto_seq, planned)
+            result = await original(partition, after_seq, upto_seq, planned)
             if upto_seq < before:
                 self.say([f"partition {partition}: the inbox went back from {before} to {upto_seq}"])
             self._positions[partition] = upto_seq
-            return done
+            return result
 
-        return recorded
+        return record
 
-    def _claiming(self, real: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
-        async def claiming(*args: Any, **kwargs: Any) -> Any:
-            claimed = await real(*args, **kwargs)
-            self.claims.update(each.notice.id for each in claimed)
+    def _claiming(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+        async def claim(*args: Any, **kwargs: Any) -> Any:
+            claimed = await original(*args, **kwargs)
+            self.claims.update(entry.notice.id for entry in claimed)
             self.say(early_claims(claimed, self._cluster.engines.leases, self._cluster.loop.time()))
             return claimed
 
-        return claiming
+        return claim
 
-    def _finishing(self, real: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _finishing(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         fence_of = self._cluster.engines.notices.fence_of
 
-        async def finishing(results: Sequence[Result]) -> Any:
+        async def finish(results: Sequence[Result]) -> Any:
             before = {result.notice: fence_of(result.notice) for result in results}
-            recorded = await real(results)
+            recorded = await original(results)
             self.say(stale_results(results, before, {notice: fence_of(notice) for notice in before}))
             return recorded
 
-        return finishing
+        return finish
 
     def _publishing(self, batch: Published) -> None:
-        """Check published facts, and track up to which one the topic has them all."""
+        """Check published facts, and track the sequence number up to which the topic has no gaps."""
         for fact in batch.facts[-1:]:
             self.say(self._steps.published(batch.partition, fact.seq))
-        beyond, upto = self._beyond[batch.partition], self._published.get(batch.partition, 0)
-        beyond.update(fact.seq for fact in batch.facts)
-        while upto + 1 in beyond:
-            upto += 1
-            beyond.discard(upto)
-        self._published[batch.partition] = upto
+        out_of_order, contiguous_seq = self._beyond[batch.partition], self._published.get(batch.partition, 0)
+        out_of_order.update(fact.seq for fact in batch.facts)
+        while contiguous_seq + 1 in out_of_order:
+            contiguous_seq += 1
+            out_of_order.discard(contiguous_seq)
+        self._published[batch.partition] = contiguous_seq
 
     def _replying(self, replies: Sequence[Reply]) -> None:
         last = replies[-1].decision

@@ -1,5 +1,6 @@
-"""A payment provider in memory, with the faults of real ones: answers that are lost after the work is done,
-requests that are refused for now, refunds that fail later."""
+"""An in-memory payment provider with realistic faults: lost responses, rate limiting, and refunds that
+fail later.
+"""
 
 from __future__ import annotations
 
@@ -41,18 +42,20 @@ class Page:
 
     @property
     def refunded_minor(self) -> int:
-        """What went back, or is on its way."""
-        good = [name for name, refund in self.refunds.items() if refund.state is not RefundState.FAILED]
-        return sum(self.orders[name].amount_minor for name in good)
+        """The sum of completed and pending refunds."""
+        not_failed = [name for name, refund in self.refunds.items() if refund.state is not RefundState.FAILED]
+        return sum(self.orders[name].amount_minor for name in not_failed)
 
     def shown_refund(self, name: str) -> ProviderRefund:
         return replace(self.refunds[name], amount_minor=self.orders[name].amount_minor, order=name)
 
 
 class SimulatedProvider(WithoutBalance):
-    """The provider. `pay` is what people do on its pages. `busy` and `lost` are how many of the next requests
-    fail before the work, and after it. Unless `refunds_arrive`, they stay on their way, however often a
-    worker looks."""
+    """The simulated provider.
+
+    `busy` is the number of upcoming requests that are rate-limited, and `lost` the number that take effect
+    but lose their response. While `refunds_arrive` is false, refunds stay pending.
+    """
 
     def __init__(self) -> None:
         self.pages: dict[str, Page] = {}
@@ -62,15 +65,15 @@ class SimulatedProvider(WithoutBalance):
         self._by_key: dict[str, str] = {}
 
     def page_of(self, payment: str) -> Page:
-        """The newest page for one of our payments."""
+        """Return the newest page for a Veltrix payment id."""
         return [page for page in self.pages.values() if page.opening.id == payment][-1]
 
     def pay(self, payment: str) -> bool:
-        """Somebody pays on the newest page for one of our payments. False if it is closed."""
+        """Pay on the newest page for a Veltrix payment id. Return False if the page is not open."""
         return self.pay_at([name for name, page in self.pages.items() if page.opening.id == payment][-1])
 
     def pay_at(self, url: str) -> bool:
-        """Somebody pays on the page at this URL. False if it is closed."""
+        """Pay on the page at this URL. Return False if the page is not open."""
         page = self.pages.get(url.rpartition("/")[2])
         if page is None or page.state is not ProviderPaymentState.OPEN:
             return False
@@ -88,7 +91,6 @@ class SimulatedProvider(WithoutBalance):
         return self._shown(self._by_key[key])
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """The page."""
         self._before()
         return self._shown(payment)
 
@@ -102,7 +104,7 @@ class SimulatedProvider(WithoutBalance):
         return self._shown(payment)
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Give money back. The same order is carried out once."""
+        """Start a refund. Repeating the same refund order has no effect."""
         self._before()
         page = self._known(order.reference)
         if order.id not in page.refunds:
@@ -114,7 +116,7 @@ class SimulatedProvider(WithoutBalance):
         return page.shown_refund(order.id)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
-        """The refunds, which arrive once somebody looks."""
+        """Return a payment's refunds, first completing pending ones if `refunds_arrive` is set."""
         self._before()
         page = self._known(reference)
         for name, refund in page.refunds.items():
@@ -123,7 +125,7 @@ class SimulatedProvider(WithoutBalance):
         return [page.shown_refund(name) for name in page.refunds]
 
     def fail_refund(self, refund: str) -> bool:
-        """A bank returns the money of a refund. False if there is no such refund."""
+        """Mark a refund as returned by the bank. Return False if it does not exist."""
         for page in self.pages.values():
             if refund in page.refunds:
                 page.refunds[refund] = ProviderRefund(refund, RefundState.FAILED, "the card is closed")
@@ -134,7 +136,7 @@ class SimulatedProvider(WithoutBalance):
         raise Rejected("no refund waits for balance")
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """One key is wrong."""
+        """Accept every API key except "wrong"."""
         self._before()
         if account.secret == "wrong":  # noqa: S105 - of the simulator
             raise Rejected("invalid key")
@@ -143,33 +145,32 @@ class SimulatedProvider(WithoutBalance):
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
     ) -> str | None:
-        """A notice is our id of a payment."""
+        """Return the Veltrix payment id, which is the whole body of a simulated webhook."""
         return body.decode().strip('"')
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Books[Payout]:
-        """One payout of everything."""
-        moved = [each for name in self.pages for each in self._moved(name)]
-        if not moved:
+        """Return a single payout that covers all movements, if there are any."""
+        movements = [movement for name in self.pages for movement in self._moved(name)]
+        if not movements:
             return Books([])
         return Books([await self.payout(account, "po_1")])
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        """The payout."""
-        moved = [each for name in self.pages for each in self._moved(name)]
-        sum_minor = sum(each.amount_minor - each.fee_minor for each in moved)
-        return Payout(payout, PayoutState.DONE, sum_minor, moved[0].currency, 0)
+        movements = [movement for name in self.pages for movement in self._moved(name)]
+        sum_minor = sum(movement.amount_minor - movement.fee_minor for movement in movements)
+        return Payout(payout, PayoutState.DONE, sum_minor, movements[0].currency, 0)
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Books[Movement]:
-        """What moved on one page after the other."""
+        """Return the movements of one payment page, and the cursor of the next."""
         names = list(self.pages)
         number = int(after or 0)
-        following = str(number + 1) if number + 1 < len(names) else ""
-        return Books(list(self._moved(names[number])) if names else [], following)
+        next_cursor = str(number + 1) if number + 1 < len(names) else ""
+        return Books(list(self._moved(names[number])) if names else [], next_cursor)
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Books[KnownPayment]:
-        """All payments that were made."""
+        """Return all completed payments, ignoring the time range."""
         return Books(
             [
                 KnownPayment(
@@ -192,19 +193,19 @@ class SimulatedProvider(WithoutBalance):
 
     def _moved(self, name: str) -> Iterator[Movement]:
         page = self.pages[name]
-        about = page.opening.currency, 0, page.opening.id
+        common_fields = page.opening.currency, 0, page.opening.id
         if page.state is ProviderPaymentState.PAID:
             fee_minor, amount_minor = page.fee_minor or 0, page.opening.amount_minor
-            yield Movement(name, MovementKind.PAYMENT, amount_minor, fee_minor, *about)
+            yield Movement(name, MovementKind.PAYMENT, amount_minor, fee_minor, *common_fields)
         if page.refunded_minor:
-            yield Movement(f"{name}-back", MovementKind.REFUND, -page.refunded_minor, 0, *about)
+            yield Movement(f"{name}-back", MovementKind.REFUND, -page.refunded_minor, 0, *common_fields)
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """Nothing has to be set up."""
+        """Report the webhook endpoint as enabled."""
         return NoticeEndpoint(enabled=True)
 
     async def close_connections(self) -> None:
-        """Nothing is open."""
+        """Do nothing: there are no connections."""
 
     def _known(self, payment: str) -> Page:
         if payment not in self.pages:
@@ -216,8 +217,8 @@ class SimulatedProvider(WithoutBalance):
         paid = page.state is ProviderPaymentState.PAID
         url = f"https://pay.example/{payment}" if page.state is ProviderPaymentState.OPEN else ""
         paid_minor = page.opening.amount_minor if paid else 0
-        afterwards = page.fee_minor, page.disputed, page.withdrawn_minor, page.refunded_minor
-        return ProviderPayment(payment, page.state, url, payment, paid_minor, *afterwards)
+        settlement = page.fee_minor, page.disputed, page.withdrawn_minor, page.refunded_minor
+        return ProviderPayment(payment, page.state, url, payment, paid_minor, *settlement)
 
     def _before(self) -> None:
         if self.busy or buggify("provider.busy"):

@@ -31,7 +31,7 @@ TAIL_S: Final = 10.0
 """Faults continue for this long after the last client came."""
 
 PACES: Final = (0.4, 1.0, 1.0, 2.0)
-"""Some runs have many faults at once, others few: a defect may need either."""
+"""Factors for the mean pause between faults. Some defects need many faults at once, others few."""
 
 CROWDS: Final = (1, 1, 1, 2, 5, 40)
 CROWD_S: Final = 0.05
@@ -55,7 +55,7 @@ BUYERS_SHARE: Final = 0.4
 COURSES_SHARE: Final = 0.5
 """The share of clients that come for a course, in runs with courses."""
 THEATRE_SHARE: Final = 0.6
-"""The share of clients that come for reserved seats, in runs with spots."""
+"""The share of clients that come for reserved seats, in runs with a seating plan."""
 MUSEUM_SHARE: Final = 0.6
 """The share of clients that come for time slots, in runs with slots."""
 ERRANDS_SHARE: Final = 0.2
@@ -113,13 +113,13 @@ class PlannedNemesis(Nemesis):
     def draw(self, seconds: float) -> tuple[Strike, ...]:
         """Return the faults that this seed leads to."""
         random, names, shares = self._random, list(self.shares), list(self.shares.values())
-        drawn: list[Strike] = []
+        strikes: list[Strike] = []
         pause_s = MEAN_PAUSE_S * random.choice(PACES)
         at_s = random.expovariate(1 / pause_s)
         while at_s < seconds + TAIL_S:
-            drawn.append(Strike(len(drawn), round(at_s, 6), *random.choices(names, shares)))
+            strikes.append(Strike(len(strikes), round(at_s, 6), *random.choices(names, shares)))
             at_s += random.expovariate(1 / pause_s)
-        return tuple(drawn)
+        return tuple(strikes)
 
     async def rage(self) -> None:
         """Inject one fault after the other until `calm`."""
@@ -171,15 +171,15 @@ class PlannedWorkload(Workload):
         clients: list[asyncio.Task[None]] = []
         visits = iter(self.planned)
 
-        def follow(came: Visit | None = None) -> None:
-            if came is not None:
-                name = f"{self.cluster.chance.seed}/visit/{came.number}"
+        def schedule_next(arrived: Visit | None = None) -> None:
+            if arrived is not None:
+                name = f"{self.cluster.chance.seed}/visit/{arrived.number}"
                 clients.append(_with_chance(Dice(name), self._comes()))
             visit = next(visits, None)
             if visit is not None:
-                loop.post(loop.outside, began_s + visit.at_s, follow, visit)
+                loop.post(loop.outside, began_s + visit.at_s, schedule_next, visit)
 
-        follow()
+        schedule_next()
         await asyncio.sleep(seconds)
         for client in clients:
             await client
@@ -197,8 +197,8 @@ class PlannedWorkload(Workload):
         return body
 
     async def _comes(self) -> None:
-        """Be one of the kinds of clients; most register."""
-        drawn = self.random.random()
+        """Run one client of a random kind; most clients register."""
+        roll = self.random.random()
         if self.errands is not None and self.random.random() < ERRANDS_SHARE:
             await self.errands.visit(self.random)
         elif self.courses is not None and self.random.random() < COURSES_SHARE:
@@ -213,11 +213,11 @@ class PlannedWorkload(Workload):
             await self.buyers.visit(self.random)
         elif self.attendees is not None and self.random.random() < ATTENDEES_SHARE:
             await self.attendees.visit(self.random)
-        elif self.visitors is not None and drawn < VISITORS_SHARE:
+        elif self.visitors is not None and roll < VISITORS_SHARE:
             await self.visitors.visit(self.random)
-        elif self.scanners is not None and drawn >= 1 - DOORS_SHARE:
+        elif self.scanners is not None and roll >= 1 - DOORS_SHARE:
             await self.scanners.come(self.random)
-        elif self.registrants is not None and drawn < VISITORS_SHARE + HOLDERS_SHARE:
+        elif self.registrants is not None and roll < VISITORS_SHARE + HOLDERS_SHARE:
             await self.registrants.change(self.random)
         else:
             await self._client()
@@ -232,7 +232,7 @@ def draw_visits(seed: int, seconds: float) -> tuple[Visit, ...]:
     while at_s < seconds:
         times_s += [at_s + CROWD_S * random.random() for _ in range(random.choice(CROWDS))]
         at_s += random.expovariate(1 / mean_s)
-    times_s = [at_s for at_s in times_s if at_s < seconds]  # nobody waits for a crowd's last any more
+    times_s = [at_s for at_s in times_s if at_s < seconds]  # drop arrivals after the end
     return tuple(Visit(number, round(at_s, 6)) for number, at_s in enumerate(sorted(times_s)))
 
 
@@ -240,7 +240,7 @@ def set_sites(buggify: Buggify, plan: Plan) -> None:
     """Activate the plan's `buggify` sites, and no others."""
     buggify.shares = dict(plan.sites)
     for site in buggify.shares:
-        chance = Random(f"{plan.seed}/site/{site}")  # noqa: S311 - to be repeatable is the point
+        chance = Random(f"{plan.seed}/site/{site}")  # noqa: S311 - must be reproducible
         buggify._streams[site] = chance
 
 

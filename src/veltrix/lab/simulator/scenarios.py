@@ -82,8 +82,10 @@ def to_text(scenario: Scenario) -> str:
         "bounds": dict(plan.bounds),
         "conference": plan.conference,
         "disaster": plan.disaster,
-        "strikes": [{"number": each.number, "at_s": each.at_s, "fault": each.fault} for each in plan.strikes],
-        "visits": [{"number": each.number, "at_s": each.at_s} for each in plan.visits],
+        "strikes": [
+            {"number": strike.number, "at_s": strike.at_s, "fault": strike.fault} for strike in plan.strikes
+        ],
+        "visits": [{"number": visit.number, "at_s": visit.at_s} for visit in plan.visits],
     }
     head = {key: value for key, value in document.items() if key not in ("strikes", "visits")}
     lines = [f"  {json.dumps(key)}: {json.dumps(value)}," for key, value in head.items()]
@@ -109,24 +111,26 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
     unknown = sorted(document.keys() - _FIELDS)
     if unknown:
         raise ScenarioError(unknown[0], "unknown field", "Remove it")
-    read = _Reader(document)
+    reader = _Reader(document)
     plan = Plan(
-        seed=read.number("seed", int, 0, 2**63),
-        seconds=float(read.number("seconds", (int, float), 0, SECONDS_MAX)),
-        strikes=tuple(read.each("strikes", _strike)),
-        visits=tuple(read.each("visits", _visit)),
-        sites=tuple(read.shares("sites", SITES).items()),
-        bounds=tuple(read.shares("bounds", TIGHT | TIGHT_IN_DRAWS, most=float(limits.UNDECIDED_MAX)).items()),
-        conference=read.yes("conference"),
-        disaster=read.text("disaster"),
+        seed=reader.number("seed", int, 0, 2**63),
+        seconds=float(reader.number("seconds", (int, float), 0, SECONDS_MAX)),
+        strikes=tuple(reader.each("strikes", _strike)),
+        visits=tuple(reader.each("visits", _visit)),
+        sites=tuple(reader.shares("sites", SITES).items()),
+        bounds=tuple(
+            reader.shares("bounds", TIGHT | TIGHT_IN_DRAWS, most=float(limits.UNDECIDED_MAX)).items()
+        ),
+        conference=reader.yes("conference"),
+        disaster=reader.text("disaster"),
     )
     if plan.disaster and plan.disaster not in DISASTERS:
         raise ScenarioError("disaster", "unknown name", f"Use one of {', '.join(DISASTERS)}")
     return Scenario(
         plan,
-        found=read.text("found"),
-        complaint=read.text("complaint"),
-        mutant=read.text("mutant"),
+        found=reader.text("found"),
+        complaint=reader.text("complaint"),
+        mutant=reader.text("mutant"),
         python=document["python"],
         wire=document["wire"],
     )
@@ -162,8 +166,8 @@ class _Reader:
     def __init__(self, document: dict[str, Any]) -> None:
         self._document = document
 
-    def number(self, field: str, kind: Any, least: float, most: float) -> Any:
-        return _number(self._document, field, field, kind, least, most)
+    def number(self, field: str, kind: Any, minimum: float, maximum: float) -> Any:
+        return _number(self._document, field, field, kind, minimum, maximum)
 
     def text(self, field: str) -> str:
         value = self._document.get(field, "")
@@ -183,50 +187,50 @@ class _Reader:
             raise ScenarioError(
                 field, f"it is not a list of at most {ENTRIES_MAX:,} entries", "Use such a list"
             )
-        found = []
+        parsed = []
         for index, entry in enumerate(entries):
-            where = f"{field}[{index}]"
+            location = f"{field}[{index}]"
             if not isinstance(entry, dict):
                 raise ScenarioError(
-                    where, "it is not an object", 'Use an object such as {"number": 0, "at_s": 1.5}'
+                    location, "it is not an object", 'Use an object such as {"number": 0, "at_s": 1.5}'
                 )
-            found.append(read(entry, where))
-        return found
+            parsed.append(read(entry, location))
+        return parsed
 
     def shares(self, field: str, known: Collection[str], most: float = 1.0) -> dict[str, float]:
         """Read an object of names and numbers."""
-        found = self._document.get(field, {})
-        if not isinstance(found, dict):
+        values = self._document.get(field, {})
+        if not isinstance(values, dict):
             raise ScenarioError(field, "it is not an object", "Use an object of names and numbers")
-        for name in found:
+        for name in values:
             if name not in known:
                 raise ScenarioError(
                     f"{field}.{name}", "unknown name", f"Use one of {', '.join(sorted(known))}"
                 )
-            _number(found, name, f"{field}.{name}", (int, float), 0, most)
-        return found
+            _number(values, name, f"{field}.{name}", (int, float), 0, most)
+        return values
 
 
-def _strike(entry: dict[str, Any], where: str) -> Strike:
+def _strike(entry: dict[str, Any], location: str) -> Strike:
     fault = entry.get("fault")
     if fault not in FAULTS:
         known = ", ".join(sorted(FAULTS))
-        raise ScenarioError(f"{where}.fault", f"unknown fault {fault!r}", f"Use one of {known}")
-    return Strike(*_place(entry, where), fault)
+        raise ScenarioError(f"{location}.fault", f"unknown fault {fault!r}", f"Use one of {known}")
+    return Strike(*_place(entry, location), fault)
 
 
-def _visit(entry: dict[str, Any], where: str) -> Visit:
-    return Visit(*_place(entry, where))
+def _visit(entry: dict[str, Any], location: str) -> Visit:
+    return Visit(*_place(entry, location))
 
 
-def _place(entry: dict[str, Any], where: str) -> tuple[int, float]:
-    number = _number(entry, "number", f"{where}.number", int, 0, 2**31)
-    return number, float(_number(entry, "at_s", f"{where}.at_s", (int, float), 0, 2 * SECONDS_MAX))
+def _place(entry: dict[str, Any], location: str) -> tuple[int, float]:
+    number = _number(entry, "number", f"{location}.number", int, 0, 2**31)
+    return number, float(_number(entry, "at_s", f"{location}.at_s", (int, float), 0, 2 * SECONDS_MAX))
 
 
-def _number(entry: dict[str, Any], key: str, where: str, kind: Any, least: float, most: float) -> Any:
+def _number(entry: dict[str, Any], key: str, location: str, kind: Any, minimum: float, maximum: float) -> Any:
     value = entry.get(key)
-    if not isinstance(value, kind) or isinstance(value, bool) or not least <= value <= most:
-        fault = f"{value!r} is not a number from {least:,} to {most:,}"
-        raise ScenarioError(where, fault, "Use such a number")
+    if not isinstance(value, kind) or isinstance(value, bool) or not minimum <= value <= maximum:
+        fault = f"{value!r} is not a number from {minimum:,} to {maximum:,}"
+        raise ScenarioError(location, fault, "Use such a number")
     return value

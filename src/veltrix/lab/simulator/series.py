@@ -13,12 +13,12 @@ OCCURRENCES: Final = 3
 POLLS: Final = 60
 
 Ask = Callable[[Dice, str, Any], Awaitable[Any]]
-"""Repeats a request until it is answered. None after a refusal."""
+"""A function that retries a request until it gets a response, and returns None if it is refused."""
 OrganizerAsk = Callable[..., Awaitable[Any]]
 
 
 def occurrence(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
-    """The first event of a series."""
+    """Return the request body that creates the first event of a series."""
     price = {"amount_minor": price_minor, "currency": "EUR"}
     return {
         "slug": slug,

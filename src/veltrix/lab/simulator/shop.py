@@ -52,19 +52,19 @@ LEAVES_SHARE: Final = 0.2
 GIVES_UP_SHARE: Final = 0.1
 """The share of those who give up their places in another tab before they pay."""
 LOOKS: Final = 5
-"""How often people look whether the payment page is there."""
+"""How many times a client polls for the payment page's URL."""
 CARD_S: Final = 3.0
-"""How long people take on that page, on average. Some take longer than their places are held."""
+"""The mean time that a client spends on the payment page. Some exceed their hold."""
 REFUND_SHARE: Final = 0.2
 RETURN_SHARE: Final = 0.3
 """The share of buyers who give their tickets back."""
 MOVES_SHARE: Final = 0.03
 CANCELS_SHARE: Final = 0.01
-"""After so many payments the organizer moves or cancels the event, and people get their money back."""
+"""The shares of payments after which the organizer reschedules or cancels the event."""
 RETURNING: Final = 5
 """How many people give tickets back after the event was moved."""
 NOTICES: Final = (0, 1, 1, 2)
-"""How often the provider's notice comes."""
+"""The possible numbers of webhook deliveries per payment."""
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE: Final = 100
@@ -73,9 +73,9 @@ _WORK: Final = ("booking", "card_visit", "job", "event_settlement")
 
 
 class Shop:
-    """The organizer's account at a provider, and the documents and the journal that all hosts share.
+    """The payment provider, and the document store and journal that all hosts share.
 
-    Other runs do without: there each process has stores of its own.
+    In runs without online payments, each process has its own stores instead.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -96,9 +96,11 @@ class Shop:
         return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
 
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:
-        """Whether nothing is to be done for any payment or other record soon. An open payment is looked at
-        again and again while somebody may still make it; once it is made, the next look must come. An
-        invoice that waits for its payment is checked in the same way, ever more rarely."""
+        """Return whether no background work on payments or other records is due soon.
+
+        Polling of payments that are still open, and of invoices that await payment, does not count as work. A
+        completed payment counts until it has been polled.
+        """
         until_ms = now_ms + SETTLED_MS
         if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK]):
             return False
@@ -107,9 +109,9 @@ class Shop:
             if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in waiting:
                 return False
         due = await self.stored_documents.due("online_payment", until_ms, _DUE)
-        made = {each.payment for each in self.payments()}
-        open_ = _open_beyond(until_ms, registrations) - made if due else set()
-        return len(due) < _DUE and open_.issuperset(each.id for each in due)
+        paid_ids = {payment.payment for payment in self.payments()}
+        open_ = _open_beyond(until_ms, registrations) - paid_ids if due else set()
+        return len(due) < _DUE and open_.issuperset(document.id for document in due)
 
     async def skip_a_day(self, now_ms: int) -> bool:
         """Make the next day's checks due now, and return whether there are any.
@@ -127,13 +129,13 @@ class Shop:
         return bool(due)
 
     def payments(self) -> list[AtProvider]:
-        """What the provider knows of the payments that were made."""
+        """Return the provider's view of the completed payments."""
         return [
             AtProvider(
                 page.opening.id,
                 page.opening.amount_minor,
                 page.refunded_minor,
-                any(each.state is RefundState.FAILED for each in page.refunds.values()),
+                any(refund.state is RefundState.FAILED for refund in page.refunds.values()),
             )
             for page in self.provider.pages.values()
             if page.state is ProviderPaymentState.PAID
@@ -141,7 +143,7 @@ class Shop:
 
 
 def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
-    """The ids of the checks of invoices that were asked for with orders that are not paid yet."""
+    """Return the ids of the invoice checks for orders that requested an invoice and are still unpaid."""
     unpaid = {
         order
         for registration in registrations
@@ -150,34 +152,37 @@ def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
         and registration.payment.paid_minor < registration.total_minor()
         for order in orders_of(registration)  # a transferred ticket is on its buyer's invoice
     }
-    wishes = ((registration.id, wished_order(registration)) for registration in registrations)
-    return {f"{registration}/{order}" for registration, order in wishes if order in unpaid}
+    requested = ((registration.id, wished_order(registration)) for registration in registrations)
+    return {f"{registration}/{order}" for registration, order in requested if order in unpaid}
 
 
 def _open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[str]:
-    """The payments for places that stay longer, such as after almost everything was paid or given back."""
+    """Return the ids of the open payments of registrations that keep their tickets beyond `until_ms`."""
     held = [
-        each
-        for each in registrations
-        if each.status in SEATED and (each.hold_deadline_ms is None or each.hold_deadline_ms > until_ms)
+        registration
+        for registration in registrations
+        if registration.status in SEATED
+        and (registration.hold_deadline_ms is None or registration.hold_deadline_ms > until_ms)
     ]
-    paid = [each.payment for each in held if each.payment is not UNSET]
-    return {each.opened.id for each in paid if each.opened is not UNSET}
+    payments = [registration.payment for registration in held if registration.payment is not UNSET]
+    return {payment.opened.id for payment in payments if payment.opened is not UNSET}
 
 
 class Buyers:
-    """People who pay online for a recent registration. `made` has the latest requests that created one. In
-    some runs they want invoices: then `invoices` draws who does. In some, `dates` draws who books several
-    events together, in these `categories` of each. `cards` are those who have one. `occurrences` are
-    the events of a series that allows rebooking."""
+    """Clients who pay online for one of the `recent` registrations.
+
+    Optional attributes enable more behaviour: `invoices` decides who requests an invoice, and `dates` who
+    books several events together, with the given `ticket_types` per event. `pass_holders` use passes, and
+    `occurrences` are the events of a series that allows rebooking.
+    """
 
     def __init__(
-        self, cluster: Cluster, shop: Shop, headers: dict[str, str], made: Sequence[Exchange]
+        self, cluster: Cluster, shop: Shop, headers: dict[str, str], recent: Sequence[Exchange]
     ) -> None:
         self._cluster = cluster
         self._shop = shop
         self._headers = headers
-        self._made = made
+        self._made = recent
         self._numbers = 0
         self.invoices: Dice | None = None
         self.dates: Dice | None = None
@@ -186,7 +191,7 @@ class Buyers:
         self.occurrences: Sequence[str] = ()
 
     async def visit(self, random: Dice) -> None:
-        """Buy, or be the organizer who gives money back."""
+        """Run one client, who uses a pass, books several events, rebooks, or pays for a registration."""
         if self.cards is not None and self.cards.dice.random() < HOLDERS_SHARE:
             await self.cards.visit(self._ask)
         elif self.dates is not None and self.dates.random() < BOOKED_SHARE:
@@ -196,10 +201,10 @@ class Buyers:
         elif self._made:
             await self._buy(random, random.choice(self._made).answer)
 
-    async def _buy(self, random: Dice, made: dict[str, Any]) -> None:
+    async def _buy(self, random: Dice, order: dict[str, Any]) -> None:
         if self.invoices is not None and self.invoices.random() < INVOICED_SHARE:
-            await self._ask(self.invoices, f"/v1/registrations/{made['link']}/invoices", {})
-        path = f"/v1/registrations/{made['link']}/online-payments"
+            await self._ask(self.invoices, f"/v1/registrations/{order['link']}/invoices", {})
+        path = f"/v1/registrations/{order['link']}/online-payments"
         payment = await self._ask(random, path, {})
         for _ in range(LOOKS):
             if payment is None or payment["url"] is not None:
@@ -209,41 +214,42 @@ class Buyers:
         if payment is None or payment["url"] is None:
             return
         await asyncio.sleep(random.expovariate(1 / CARD_S))
-        drawn = random.random()
-        if drawn >= 1 - GIVES_UP_SHARE:
-            await self._ask(random, f"/v1/registrations/{made['link']}/release", {})
-        if drawn < LEAVES_SHARE or not self._shop.provider.pay_at(payment["url"]):
+        roll = random.random()
+        if roll >= 1 - GIVES_UP_SHARE:
+            await self._ask(random, f"/v1/registrations/{order['link']}/release", {})
+        if roll < LEAVES_SHARE or not self._shop.provider.pay_at(payment["url"]):
             return
         for _ in range(random.choice(NOTICES)):
             await asyncio.sleep(random.expovariate(1.0))
             await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
-        drawn, identity = random.random(), made["registration"]["id"]
-        if drawn < REFUND_SHARE:
-            await self._refund(random, identity, payment)
-        elif drawn < REFUND_SHARE + RETURN_SHARE:
-            await self._return(random, made)
+        roll, registration_id = random.random(), order["registration"]["id"]
+        if roll < REFUND_SHARE:
+            await self._refund(random, registration_id, payment)
+        elif roll < REFUND_SHARE + RETURN_SHARE:
+            await self._return(random, order)
             if random.random() < REFUND_SHARE:  # then the organizer gives everything back
-                await self._ask(random, f"/v1/registrations/{identity}/money-returns", {}, self._headers)
-        elif drawn >= 1 - MOVES_SHARE:
-            await self._move(random, made["registration"]["event"])
-        elif drawn >= 1 - MOVES_SHARE - CANCELS_SHARE:
-            await self._cancel(random, made["registration"]["event"])
+                await self._ask(
+                    random, f"/v1/registrations/{registration_id}/money-returns", {}, self._headers
+                )
+        elif roll >= 1 - MOVES_SHARE:
+            await self._move(random, order["registration"]["event"])
+        elif roll >= 1 - MOVES_SHARE - CANCELS_SHARE:
+            await self._cancel(random, order["registration"]["event"])
 
-    async def _return(self, random: Dice, made: dict[str, Any]) -> None:
-        """Give a ticket back."""
-        ticket = {"seat": made["registration"]["seats"][0]["number"]}
-        await self._ask(random, f"/v1/registrations/{made['link']}/cancel", ticket)
+    async def _return(self, random: Dice, order: dict[str, Any]) -> None:
+        ticket = {"seat": order["registration"]["seats"][0]["number"]}
+        await self._ask(random, f"/v1/registrations/{order['link']}/cancel", ticket)
 
     async def _book(self, random: Dice) -> None:
-        """Book all events together, and mostly pay. Some give a date back then, or all."""
+        """Book all events together, and usually pay. Some clients then cancel one date or all dates."""
         self._numbers += 1
         contact = {"name": "Dora", "email": f"dora{self._numbers}@example.org"}
         dates = [
-            {"event": event, "seats": [{"category": random.choice(categories)}]}
-            for event, categories in self.categories.items()
+            {"event": event, "seats": [{"category": random.choice(ticket_types)}]}
+            for event, ticket_types in self.categories.items()
         ]
-        wanted = self.invoices is not None and self.invoices.random() < INVOICED_SHARE
-        body = {"contact": contact, "dates": dates} | ({"invoice": {}} if wanted else {})
+        wants_invoice = self.invoices is not None and self.invoices.random() < INVOICED_SHARE
+        body = {"contact": contact, "dates": dates} | ({"invoice": {}} if wants_invoice else {})
         booking = await self._ask(random, "/v1/bookings", body)
         if booking is None or booking["state"] != "held":
             return
@@ -253,13 +259,13 @@ class Buyers:
         if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
             self._shop.provider.pay_at(payment["url"])
             await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
-            if wanted and random.random() < 2 * RETURN_SHARE:
+            if wants_invoice and random.random() < 2 * RETURN_SHARE:
                 await asyncio.sleep(random.expovariate(1 / CARD_S))
-                link, what = (
+                link, action = (
                     random.choice(booking["dates"])["link"],
                     random.choice(["cancel", "dates/cancel"]),
                 )
-                await self._ask(random, f"/v1/registrations/{link}/{what}", {})
+                await self._ask(random, f"/v1/registrations/{link}/{action}", {})
 
     async def _rebook(self, random: Dice) -> None:
         """Buy tickets for an occurrence, and rebook them once or twice.
@@ -272,10 +278,10 @@ class Buyers:
         if self.invoices is not None and random.random() < INVOICED_SHARE:
             body["invoice"] = {}
         event = random.choice(self.occurrences)
-        made = await self._ask(random, f"/v1/events/{event}/registrations", body)
-        if made is None:
+        order = await self._ask(random, f"/v1/events/{event}/registrations", body)
+        if order is None:
             return
-        link = made["link"]
+        link = order["link"]
         payment = await self._ask(random, f"/v1/registrations/{link}/online-payments", {})
         if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
             self._shop.provider.pay_at(payment["url"])
@@ -284,7 +290,7 @@ class Buyers:
         if event == self.occurrences[0] and random.random() < OCCURRENCE_CANCELLED_SHARE:
             await self._cancel(random, event)
         if len(body["seats"]) > 1 and random.random() < RETURN_SHARE:
-            await self._return(random, made)
+            await self._return(random, order)
         for _ in range(random.choice([1, 2])):
             event = random.choice([other for other in self.occurrences if other != event])
             requests = [self._ask(random, f"/v1/registrations/{link}/other-dates", {"event": event})]
@@ -300,29 +306,32 @@ class Buyers:
         """Move the event to another day. Some people give their tickets back for the full price."""
         day = {"starts_at": f"2031-10-0{1 + random.randrange(3)}T19:00"}
         await self._ask(random, f"/v1/events/{event}", day, self._headers, method="PATCH")
-        await asyncio.gather(*(self._return(random, each) for each in self._of(event)[:RETURNING]))
+        await asyncio.gather(*(self._return(random, order) for order in self._of(event)[:RETURNING]))
 
     async def _cancel(self, random: Dice, event: str) -> None:
-        """Cancel the event, and give everybody their money back."""
+        """Cancel the event, and refund its recent registrations."""
         if await self._ask(random, f"/v1/events/{event}/cancel", {}, self._headers) is None:
             return
-        paths = [f"/v1/registrations/{each['registration']['id']}/money-returns" for each in self._of(event)]
+        paths = [
+            f"/v1/registrations/{order['registration']['id']}/money-returns" for order in self._of(event)
+        ]
         await asyncio.gather(*(self._ask(random, path, {}, self._headers) for path in paths))
 
     def _of(self, event: str) -> list[dict[str, Any]]:
-        """The latest registrations for an event."""
-        return [each.answer for each in self._made if each.answer["registration"]["event"] == event]
+        return [
+            exchange.answer for exchange in self._made if exchange.answer["registration"]["event"] == event
+        ]
 
     async def _refund(self, random: Dice, registration: str, payment: dict[str, Any]) -> None:
-        """Give a part back, or everything; the bank may return it."""
+        """Refund a payment partly or fully. Sometimes the refund fails afterwards."""
         body = {
             "payment": payment["id"],
             "amount_minor": random.choice([1, 1_000, payment["amount_minor"] or 1]),
         }
-        found = await self._ask(random, f"/v1/registrations/{registration}/refunds", body, self._headers)
-        if found is not None and random.random() < REFUND_SHARE:
+        response = await self._ask(random, f"/v1/registrations/{registration}/refunds", body, self._headers)
+        if response is not None and random.random() < REFUND_SHARE:
             await asyncio.sleep(random.expovariate(1.0))
-            refund = found["refunds"][-1]["id"]
+            refund = response["refunds"][-1]["id"]
             if self._shop.provider.fail_refund(refund):
                 await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
 

@@ -39,8 +39,9 @@ class Shrinker:
         self.tried = 0
 
     def shrink(self, plan: Plan) -> Plan:
-        """Return a plan from which no single part can be removed, or the smallest one found within `most`
-        runs."""
+        """Return a plan from which no single part can be removed, or the smallest one found within the run
+        limit.
+        """
         plan = self._in_time(plan)
         size = None
         while size != plan.size() and self.tried < self._most:
@@ -74,9 +75,9 @@ class Shrinker:
             size = max(1, len(kept) // parts)
             for start in range(0, len(kept), size):
                 fewer = (*kept[:start], *kept[start + size :])
-                without = _with(plan, name, fewer)
-                if self._still(without):
-                    plan, kept, parts = without, fewer, max(2, parts - 1)
+                candidate = _with(plan, name, fewer)
+                if self._still(candidate):
+                    plan, kept, parts = candidate, fewer, max(2, parts - 1)
                     break
             else:
                 if size == 1:
@@ -101,16 +102,16 @@ def _with(plan: Plan, name: str, entries: tuple[Any, ...]) -> Plan:
 
 
 def shrunk(
-    found: Run,
+    failed_run: Run,
     run_plan: Callable[[Plan], Run],
     *,
     most: int = 300,
     told: Callable[[int, Plan], None] | None = None,
 ) -> tuple[Plan, str]:
     """Return the smallest plan found that fails like this run, and its first complaint."""
-    assert found.plan is not None and found.complaints, "a run that fails is what is shrunk"
-    kinds = {kind_of(complaint) for complaint in found.complaints}
-    last = [found.complaints[0]]
+    assert failed_run.plan is not None and failed_run.complaints, "only a failed run can be shrunk"
+    kinds = {kind_of(complaint) for complaint in failed_run.complaints}
+    last = [failed_run.complaints[0]]
 
     def fails(plan: Plan) -> bool:
         complaints = run_plan(plan).complaints
@@ -118,5 +119,5 @@ def shrunk(
         last[:] = same[:1] or last
         return bool(same)
 
-    small = Shrinker(fails, most=most, told=told).shrink(found.plan)
+    small = Shrinker(fails, most=most, told=told).shrink(failed_run.plan)
     return small, last[0]

@@ -23,23 +23,23 @@ Line = tuple[float, str, str]
 class _Listener(logging.Handler):
     """Reports errors that services log as violations, and keeps the other entries for the timeline."""
 
-    def __init__(self, loop: SimulatedLoop, errors: list[str], kept: deque[Line] | None) -> None:
-        super().__init__(logging.ERROR if kept is None else logging.DEBUG)
+    def __init__(self, loop: SimulatedLoop, errors: list[str], entries: deque[Line] | None) -> None:
+        super().__init__(logging.ERROR if entries is None else logging.DEBUG)
         self._loop = loop
         self._errors = errors
-        self._kept = kept
+        self._kept = entries
 
     def emit(self, record: logging.LogRecord) -> None:
         """Keep an entry, with the last line of its exception."""
-        said = record.getMessage()
+        message = record.getMessage()
         error = record.exc_info[1] if record.exc_info else None
         if error is not None:
-            said += f": {type(error).__name__}: {error}"
-        if record.levelno >= logging.ERROR and not (said.startswith(_STOPPED) and _BEHIND in said):
-            self._errors.append(said)
+            message += f": {type(error).__name__}: {error}"
+        if record.levelno >= logging.ERROR and not (message.startswith(_STOPPED) and _BEHIND in message):
+            self._errors.append(message)
         if self._kept is not None:
             host = CURRENT_PROCESS.get(self._loop.outside).host
-            self._kept.append((self._loop.time(), host, said))
+            self._kept.append((self._loop.time(), host, message))
 
 
 class Timeline:
@@ -71,32 +71,33 @@ class Timeline:
 
     def lines(self) -> list[str]:
         """Return everything that was kept, by time, each line with its host."""
-        told = [*self._logged, *self._faults(), *self._asked()]
+        entries = [*self._logged, *self._faults(), *self._asked()]
         return [
-            f"{at_s:9.3f}  {host:<15} {what}" for at_s, host, what in sorted(told, key=lambda line: line[0])
+            f"{at_s:9.3f}  {host:<15} {text}"
+            for at_s, host, text in sorted(entries, key=lambda line: line[0])
         ]
 
     def _faults(self) -> Iterator[Line]:
         for line in self._story:
-            at_s, _, what = line.strip().partition(" ")
-            yield float(at_s), "nemesis", f"*** {' '.join(what.split())}"
+            at_s, _, text = line.strip().partition(" ")
+            yield float(at_s), "nemesis", f"*** {' '.join(text.split())}"
 
     def _asked(self) -> Iterator[Line]:
         for exchange in self._exchanges:
-            what = f"{exchange.method} {exchange.path} {exchange.key}"
-            yield exchange.sent_s, exchange.client, f"asks {exchange.host}: {what}"
+            text = f"{exchange.method} {exchange.path} {exchange.key}"
+            yield exchange.sent_s, exchange.client, f"asks {exchange.host}: {text}"
             if exchange.heard_s is not None:
                 yield exchange.heard_s, exchange.client, f"hears {exchange.status}{_gist(exchange)}"
 
 
 def _gist(exchange: Exchange) -> str:
     """Return the decision or problem in a response, in few words."""
-    answer = exchange.answer if isinstance(exchange.answer, dict) else {}
-    words = f" for {exchange.key}"
-    if answer.get("type"):
-        words += f": {str(answer['type']).rpartition(':')[2]}"
-    if isinstance(answer.get("registration"), dict):
-        words += f": {answer['registration'].get('id')} {answer['registration'].get('status')}"
-    if isinstance(answer.get("decision"), dict):
-        words += f" at {answer['decision'].get('partition')}/{answer['decision'].get('offset')}"
-    return words
+    body = exchange.answer if isinstance(exchange.answer, dict) else {}
+    summary = f" for {exchange.key}"
+    if body.get("type"):
+        summary += f": {str(body['type']).rpartition(':')[2]}"
+    if isinstance(body.get("registration"), dict):
+        summary += f": {body['registration'].get('id')} {body['registration'].get('status')}"
+    if isinstance(body.get("decision"), dict):
+        summary += f" at {body['decision'].get('partition')}/{body['decision'].get('offset')}"
+    return summary

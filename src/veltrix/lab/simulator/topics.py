@@ -30,7 +30,7 @@ class Topic:
 
 
 class SimFeed:
-    """The port `Feed`."""
+    """The simulated implementation of the `Feed` port."""
 
     def __init__(self, topic: Topic) -> None:
         self._topic = topic
@@ -44,7 +44,9 @@ class SimFeed:
             topic.on_published(batch)
             if facts:
                 topic.last_seqs[partition] = max(facts[-1].seq, topic.last_seqs.get(partition, 0))
-            topic.subscriptions[:] = [each for each in topic.subscriptions if not each[0].ended]
+            topic.subscriptions[:] = [
+                subscriber for subscriber in topic.subscriptions if not subscriber[0].ended
+            ]
             for process, subscription in topic.subscriptions:
                 topic.network.tell(topic.server.name, process, subscription.put, batch)
 
@@ -69,7 +71,7 @@ class SimFeed:
 
 
 class SimReplies:
-    """The port `Replies`."""
+    """The simulated implementation of the `Replies` port."""
 
     def __init__(self, topic: Topic, address: str) -> None:
         self._topic = topic

@@ -41,7 +41,7 @@ everything but the coordinator for good, and keeps its grant for a while."""
 UPGRADE_S: Final = 60
 """Within this time after the start, all processes use the newest rules."""
 AT_ONCE: Final = 20
-"""How many of them ask at once then."""
+"""The number of undecided requests that are retried concurrently after the faults have ended."""
 
 
 @dataclass(slots=True)
@@ -102,9 +102,9 @@ class Workload:
             await self.ask("POST", f"/v1/events/{event}/open", None, self.headers)
             self.events.append(event)
             self.categories[event] = [
-                category["key"]
-                for category in spec["categories"]
-                if "addon_to" not in category and "hidden" not in category
+                ticket_type["key"]
+                for ticket_type in spec["categories"]
+                if "addon_to" not in ticket_type and "hidden" not in ticket_type
             ]
         self.cluster.buggify.calm = False
 
@@ -121,7 +121,7 @@ class Workload:
             while not request.settled and self.cluster.loop.time() < until_s:
                 await self._ask_until_decided(
                     request, most=40
-                )  # enough to find the process of two that is not paused
+                )  # enough attempts to reach a process that is not paused
 
     def _spec(self, number: int) -> dict[str, Any]:
         random = self.random
@@ -137,8 +137,8 @@ class Workload:
         }
         if random.random() < 0.5:  # a dinner beside the talks: parties of both draw on two pools
             spec["pools"].append({"key": "dinner", "capacity": random.choice([2, 10, 100])})
-            both = {"key": "dining", "title": "D", "pools": ["main", "dinner"], "price": FREE}
-            spec["categories"].append(both)
+            dining = {"key": "dining", "title": "D", "pools": ["main", "dinner"], "price": FREE}
+            spec["categories"].append(dining)
         if waitlist["size"]:
             spec["waitlist"] = waitlist | {"promote_after_close": False}
         if random.random() < 0.3:
@@ -146,18 +146,18 @@ class Workload:
         return spec
 
     async def _client(self) -> None:
-        drawn = self.random.random()
-        if drawn < ORGANIZER_SHARE:
+        roll = self.random.random()
+        if roll < ORGANIZER_SHARE:
             await self._organize()
-        elif self.with_guests and drawn > 1 - ERASING_SHARE:
+        elif self.with_guests and roll > 1 - ERASING_SHARE:
             await self._organize(erase=True)
-        elif drawn < ORGANIZER_SHARE + HERD_SHARE:
+        elif roll < ORGANIZER_SHARE + HERD_SHARE:
             await self._herd()
-        elif drawn < ORGANIZER_SHARE + HERD_SHARE + IMPORT_SHARE:
+        elif roll < ORGANIZER_SHARE + HERD_SHARE + IMPORT_SHARE:
             await self._import()
-        elif drawn < 0.15 and self.links:
+        elif roll < 0.15 and self.links:
             await self._cancel()
-        elif drawn < 0.25 and self.history:
+        elif roll < 0.25 and self.history:
             await self._repeat(self.random.choice(self.history), other=self.random.random() < 0.3)
         else:
             await self._register()
@@ -177,7 +177,7 @@ class Workload:
             await self.organizers.erase(self.random, event, self.random.choice(emails))
 
     async def _herd(self) -> None:
-        """Many people come at the same moment."""
+        """Send a burst of simultaneous registrations."""
         event = self._some_event()
         await asyncio.gather(*(self._register(event) for _ in range(self.random.choice(HERDS))))
 
@@ -195,15 +195,15 @@ class Workload:
     def _person(self, event: str) -> dict[str, Any]:
         """Return a new person's request body."""
         self._numbers += 1
-        number, random, categories = self._numbers, self.random, self.categories[event]
+        number, random, ticket_types = self._numbers, self.random, self.categories[event]
         size = random.choice([1, 1, 1, 2, 4])
-        seats: list[dict[str, Any]] = [{"category": random.choice(categories)} for _ in range(size)]
-        for index, seat in enumerate(seats[1:] if self.with_guests else (), start=1):
+        tickets: list[dict[str, Any]] = [{"category": random.choice(ticket_types)} for _ in range(size)]
+        for index, ticket in enumerate(tickets[1:] if self.with_guests else (), start=1):
             name = f"guest{index}of{number}"
-            seat["attendee"] = {"name": name, "email": f"{name}@example.org"}
+            ticket["attendee"] = {"name": name, "email": f"{name}@example.org"}
         return {
             "contact": {"name": f"Person {number}", "email": f"person{number}@example.org"},
-            "seats": seats,
+            "seats": tickets,
         }
 
     def _some_event(self) -> str:
@@ -247,20 +247,20 @@ class Workload:
         hosts, random = self._hosts(), self.random
         first = random.randrange(len(hosts))
         for number in range(first, first + most):
-            host = hosts[number % len(hosts)]  # who got nothing here asks there
+            host = hosts[number % len(hosts)]  # each retry goes to the next host
             path, body = f"/v1/events/{request.event}/registrations", request.body
-            headers, patience_s = {"idempotency-key": request.key, "prefer": "wait=3"}, PATIENCE_S
+            headers, timeout_s = {"idempotency-key": request.key, "prefer": "wait=3"}, PATIENCE_S
             if request.kind == "cancel":
                 path, body = f"/v1/registrations/{request.body['link']}/cancel", {}
             elif request.kind == "import":
-                path, patience_s = f"/v1/events/{request.event}/imports", IMPORT_PATIENCE_S
+                path, timeout_s = f"/v1/events/{request.event}/imports", IMPORT_PATIENCE_S
                 headers = {**self.headers, "idempotency-key": request.key, "content-type": LINES}
             client = f"client {random.randrange(50)}"
-            found = await self.cluster.request(client, host, "POST", path, body, headers, patience_s)
+            response = await self.cluster.request(client, host, "POST", path, body, headers, timeout_s)
             wait_s = 0.0
-            if found is not None:
+            if response is not None:
                 request.heard_s = self.cluster.loop.time()
-                request.status, request.answer, wait_s = found
+                request.status, request.answer, wait_s = response
                 if request.settled:
                     return
             request.tries += 1
@@ -276,22 +276,26 @@ class Workload:
         return [host for host in self.cluster.hosts.values() if host.kind == "registration"]
 
     async def ask(self, method: str, path: str, body: Any, headers: dict[str, str]) -> Any:
-        """Ask while everything is healthy, once all processes use the newest rules."""
-        found = None
+        """Send a setup request that must succeed, retrying on 503 until all processes use the newest
+        rules.
+        """
+        response = None
         for _ in range(UPGRADE_S):
-            found = await self.cluster.request(
+            response = await self.cluster.request(
                 "organizer", self.random.choice(self._hosts()), method, path, body, headers, 20.0
             )
-            if found is None or found[0] != 503:
+            if response is None or response[0] != 503:
                 break
             await asyncio.sleep(1.0)
-        assert found is not None and found[0] in (200, 201), f"{method} {path} while all is well: {found}"
-        return found[1]
+        assert response is not None and response[0] in (200, 201), (
+            f"{method} {path} while all is well: {response}"
+        )
+        return response[1]
 
 
 def emails_in(body: dict[str, Any]) -> list[str]:
     """Return the addresses of everybody whom a registration names, the contact first."""
-    attendees = [seat["attendee"] for seat in body["seats"] if "attendee" in seat]
+    attendees = [ticket["attendee"] for ticket in body["seats"] if "attendee" in ticket]
     return [person["email"] for person in (body["contact"], *attendees)]
 
 
@@ -305,14 +309,14 @@ class Organizers:
 
     async def act(self, random: Dice, event: str, emails: list[str]) -> None:
         """Make one random change to an event."""
-        drawn = random.random()
-        if drawn < 0.35:
+        roll = random.random()
+        if roll < 0.35:
             await self._resize(random, event)
-        elif drawn < 0.55:
+        elif roll < 0.55:
             await self._reword(random, event)
-        elif drawn < 0.75:
+        elif roll < 0.75:
             await self._close_a_while(random, event)
-        elif drawn < 0.77:
+        elif roll < 0.77:
             await self._ask(random, "POST", f"/v1/events/{event}/cancel", None)
         elif emails:
             await self.erase(random, event, random.choice(emails))
@@ -363,10 +367,12 @@ async def ask_until_answered(
     refusal, and `empty` for a success without a body."""
     for _ in range(TRIES):
         hosts = [host for host in cluster.hosts.values() if host.kind == "registration"]
-        found = await cluster.request(client, random.choice(hosts), method, path, body, headers, PATIENCE_S)
-        if found is not None and found[0] not in (202, 429, 503):
-            value = empty if found[1] is None else found[1]
-            return value if found[0] < 300 else None
+        response = await cluster.request(
+            client, random.choice(hosts), method, path, body, headers, PATIENCE_S
+        )
+        if response is not None and response[0] not in (202, 429, 503):
+            value = empty if response[1] is None else response[1]
+            return value if response[0] < 300 else None
         await asyncio.sleep(0.5 * random.random())
     return None
 
@@ -382,7 +388,7 @@ class TicketScanners:
     """Scanners at the doors. Each repeats a scan until it is answered.
 
     Some tickets are shown at two doors at once, some people leave again, and some scans come late from an
-    offline scanner. `headers` carry a key that may check in; `made` has the latest requests that created a
+    offline scanner. `headers` carry a key that may check in; `recent` has the latest requests that created a
     registration. `lists` are the events' check-in lists.
     """
 
@@ -390,24 +396,24 @@ class TicketScanners:
         self,
         cluster: Cluster,
         headers: dict[str, str],
-        made: Sequence[Exchange],
+        recent: Sequence[Exchange],
         lists: Sequence[str] = (),
     ) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = made
+        self._made = recent
         self._lists = lists
         self._numbers = 0
 
     async def come(self, random: Dice) -> None:
         """Scan the tickets of a recent registration, one after the other."""
-        parties = [made.answer["registration"] for made in self._made]
+        parties = [exchange.answer["registration"] for exchange in self._made]
         confirmed = [party for party in parties if party["status"] == "confirmed"]
         if not confirmed:
             return
         party = random.choice(confirmed)
         event = party["event"]
-        for ticket in [seat["ticket"] for seat in party["seats"] if "ticket" in seat]:
+        for ticket in [item["ticket"] for item in party["seats"] if "ticket" in item]:
             copies = 2 if random.random() < COPIES_SHARE else 1
             await asyncio.gather(*(self._scan(random, event, ticket) for _ in range(copies)))
             if random.random() < LEAVE_SHARE:
@@ -428,59 +434,59 @@ class TicketScanners:
 
 
 CATEGORIES: Final = ("std", "dining")
-"""Some events lack the second one."""
+"""The ticket types of the simulated events. Some events lack "dining"."""
 CHEATS_SHARE: Final = 0.3
 """The share of transferring registrants who use their registration at the same moment."""
 
 
 class ChangingRegistrants:
-    """People who change their registration: another category, one seat less, another person.
+    """People who change their registration: another ticket type, one ticket less, or a transfer.
 
-    The freed seats go to the waitlist, which therefore moves without any cancellation. `made` has the latest
+    The freed seats go to the waitlist, which thus moves without any cancellation. `recent` has the latest
     requests that created a registration.
     """
 
-    def __init__(self, cluster: Cluster, made: Sequence[Exchange]) -> None:
+    def __init__(self, cluster: Cluster, recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
-        self._made = made
+        self._made = recent
         self._numbers = 0
 
     async def change(self, random: Dice) -> None:
         """Make one random change."""
         if not self._made:
             return
-        made = random.choice(self._made).answer
-        link, seats = made["link"], made["registration"]["seats"]
-        seat, drawn = random.choice(seats), random.random()
-        if drawn < 0.5:
-            await self._move(random, link, seat)
-        elif drawn < 0.7 and len(seats) > 1:
-            await self._ask(random, link, "cancel", {"seat": seat["number"]})
+        order = random.choice(self._made).answer
+        link, tickets = order["link"], order["registration"]["seats"]
+        ticket, roll = random.choice(tickets), random.random()
+        if roll < 0.5:
+            await self._move(random, link, ticket)
+        elif roll < 0.7 and len(tickets) > 1:
+            await self._ask(random, link, "cancel", {"seat": ticket["number"]})
         else:
-            await self._hand_on(random, link, seat)
+            await self._hand_on(random, link, ticket)
 
-    async def _move(self, random: Dice, link: str, seat: dict[str, Any]) -> None:
-        other = next(category for category in CATEGORIES if category != seat["category"])
-        await self._ask(random, link, "move", {"seat": seat["number"], "category": other})
+    async def _move(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
+        other = next(ticket_type for ticket_type in CATEGORIES if ticket_type != ticket["category"])
+        await self._ask(random, link, "move", {"seat": ticket["number"], "category": other})
 
-    async def _hand_on(self, random: Dice, link: str, seat: dict[str, Any]) -> None:
-        """Transfer the registration, or one of its seats."""
+    async def _hand_on(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
+        """Transfer the registration, or one of its tickets."""
         name = f"friend {self._numbers}"
         body: dict[str, Any] = {
             "contact": {"name": name, "email": f"{name.replace(' ', '')}@example.org"},
         }
-        drawn = random.random()
-        if drawn < CHEATS_SHARE:
-            await asyncio.gather(self._ask(random, link, "transfer", body), self._move(random, link, seat))
+        roll = random.random()
+        if roll < CHEATS_SHARE:
+            await asyncio.gather(self._ask(random, link, "transfer", body), self._move(random, link, ticket))
         else:
-            if drawn < (1 + CHEATS_SHARE) / 2:
-                body["seat"] = seat["number"]
+            if roll < (1 + CHEATS_SHARE) / 2:
+                body["seat"] = ticket["number"]
             await self._ask(random, link, "transfer", body)
 
-    async def _ask(self, random: Dice, link: str, what: str, body: dict[str, Any]) -> None:
+    async def _ask(self, random: Dice, link: str, action: str, body: dict[str, Any]) -> None:
         self._numbers += 1
         headers = {"idempotency-key": f"holder-{self._numbers:025d}", "prefer": "wait=3"}
-        path = f"/v1/registrations/{link}/{what}"
+        path = f"/v1/registrations/{link}/{action}"
         await ask_until_answered(self._cluster, random, "holder", "POST", path, body, headers)
 
 
@@ -495,23 +501,23 @@ class Visitors:
     """People who read registrations and seat counts, confirm a hold at the last moment, or register without a
     key.
 
-    `made` has the latest requests that created a registration.
+    `recent` has the latest requests that created a registration.
     """
 
-    def __init__(self, cluster: Cluster, events: list[str], made: Sequence[Exchange]) -> None:
+    def __init__(self, cluster: Cluster, events: list[str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._events = events
-        self._made = made
+        self._made = recent
         self._numbers = 0
 
     async def visit(self, random: Dice) -> None:
-        """Do one of these things."""
+        """Run one visitor with a random behaviour."""
         self._numbers += 1
         name = f"visitor {self._numbers}"
-        drawn = random.random()
-        if drawn < 0.4:
+        roll = random.random()
+        if roll < 0.4:
             await self._look(name, random)
-        elif drawn < 0.7:
+        elif roll < 0.7:
             await self._confirm_late(name, random)
         else:
             await self._register_without_key(name, random)
@@ -531,9 +537,9 @@ class Visitors:
     async def _confirm_late(self, name: str, random: Dice) -> None:
         """Confirm a hold right before or after its deadline."""
         held = [
-            (until_ms, made.answer["link"])
-            for made in self._made
-            if (until_ms := held_until_ms(made)) is not None
+            (until_ms, exchange.answer["link"])
+            for exchange in self._made
+            if (until_ms := held_until_ms(exchange)) is not None
         ]
         if not held:
             return
@@ -552,12 +558,14 @@ class Visitors:
             "seats": [{"category": "std"}],
         }
         event = random.choice(self._events)
-        waits = {"prefer": "wait=3"}
-        found = await self._ask(name, random, "POST", f"/v1/events/{event}/registrations", body, waits)
+        headers = {"prefer": "wait=3"}
+        response = await self._ask(name, random, "POST", f"/v1/events/{event}/registrations", body, headers)
         for _ in range(LOOKS):
-            if found is None or found[0] != 202:
+            if response is None or response[0] != 202:
                 return
-            found = await self._ask(name, random, "GET", found[1]["location"], None, waits) or found
+            response = (
+                await self._ask(name, random, "GET", response[1]["location"], None, headers) or response
+            )
 
     async def _ask(
         self, name: str, random: Dice, method: str, path: str, body: object, headers: dict[str, str]

@@ -1,4 +1,4 @@
-"""How organizers look in mails: their name, logo, colour and links."""
+"""Caches organizers' branding (name, logo, colour and links) for mail rendering."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ class MailBrandings:
 
     @classmethod
     def of(cls, organizer: str, event: str, branding: Branding) -> MailBrandings:
-        """The branding of one event."""
-        made = cls()
-        made._known[organizer, event] = branding
-        return made
+        """Return a cache that holds the branding of one event."""
+        brandings = cls()
+        brandings._known[organizer, event] = branding
+        return brandings
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
         """Read the brandings for these notices."""
         if self.source is None:
             return
         for pair in {(notice.organizer, notice.event) for notice in notices}:
-            found = await self.source.find(*pair)
+            branding = await self.source.find(*pair)
             self._known.pop(pair, None)
-            self._known[pair] = found
+            self._known[pair] = branding
             if len(self._known) > limits.BRANDINGS_CACHED:
                 del self._known[next(iter(self._known))]
 
     def find(self, organizer: str, event: str) -> Branding:
-        """The branding of an event."""
+        """Return the event's cached branding, or `NO_BRANDING`."""
         return self._known.get((organizer, event), NO_BRANDING)

@@ -1,9 +1,8 @@
-"""Veltrix's own texts of mails, translated and rendered in the layout of notices.
+"""Veltrix's built-in mail texts, translated and rendered in the notice layout.
 
-A template is rendered once for all recipients, with a blank for each personal value (name, link, deadline,
-amount, seats): it can place a blank but not read it. Using an unknown name is an error when the
-template is prepared. The event's title, times and prices are filled in after that, so that many events share
-one rendering.
+A template is rendered once for all recipients, with a blank (a placeholder) for each personal value, such as
+the name or the tickets. A template can place a blank but not read its value, and unknown names are errors.
+The event's title, times and prices are filled in afterwards, so that many events share one rendering.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ class BuiltInTexts:
         self._loaded = False
 
     def load(self) -> None:
-        """Compile at the start, and not when the first mail is due."""
+        """Compile the layouts at startup, so that the first mail is not delayed."""
         if not self._loaded:
             self._loaded = True
             compile_layouts()
@@ -78,11 +77,11 @@ class BuiltInTexts:
         return self._text_of(f"mails/{kind.template}.j2", language, values, _PERSONAL)
 
     def seat(self, language: str, values: Mapping[str, Any]) -> MailText:
-        """The lines of one ticket."""
+        """Return the template for one ticket."""
         return self._text_of("seat.{}.j2", language, values, _SEAT)
 
     def addon(self, language: str, values: Mapping[str, Any]) -> MailText:
-        """The line of an add-on, within its ticket."""
+        """Return the template for an add-on within its ticket."""
         return self._text_of("addon.{}.j2", language, values, ())
 
     def total(self, language: str, label: str) -> MailText:
@@ -90,35 +89,35 @@ class BuiltInTexts:
         return self._text_of("total.{}.j2", language, {"label": label}, _TOTAL)
 
     def sentence(self, language: str) -> MailText:
-        """A paragraph among the lines."""
+        """Return the template for a paragraph in the ticket list."""
         return self._text_of("sentence.{}.j2", language, {}, ("sentence",))
 
     def file(self, language: str) -> MailText:
-        """The link of an invoice."""
+        """Return the template for a link to an invoice."""
         return self._text_of("file.{}.j2", language, {}, ("title", "url"))
 
     def transfer(self, language: str, values: Mapping[str, Any]) -> MailText:
-        """How to pay by bank transfer."""
+        """Return the template for bank transfer instructions."""
         return self._text_of("transfer.{}.j2", language, values, _TRANSFER)
 
     def _text_of(
         self, path: str, language: str, values: Mapping[str, Any], personal: tuple[str, ...]
     ) -> MailText:
-        words = {name: value for name, value in values.items() if value and name in _EVENT_VALUES}
-        others = {name: value for name, value in values.items() if name not in words}
-        key = (path, language, *words, *others.values())
+        event_values = {name: value for name, value in values.items() if value and name in _EVENT_VALUES}
+        template_values = {name: value for name, value in values.items() if name not in event_values}
+        key = (path, language, *event_values, *template_values.values())
         rendered = self._rendered.get(key)
         if rendered is None:
             if len(self._rendered) >= _RENDERED_MAX:
                 self._rendered.clear()
-            others |= _blanks((*words, *personal))
-            rendered = self._rendered[key] = render_template(path, "notice.{}.j2", language, others)
-        subject, plain, rich = rendered
-        escaped = {name: escape(word) for name, word in words.items()}
+            template_values |= _blanks((*event_values, *personal))
+            rendered = self._rendered[key] = render_template(path, "notice.{}.j2", language, template_values)
+        subject, plain, html = rendered
+        escaped = {name: escape(value) for name, value in event_values.items()}
         return MailText(
-            filled(subject, words).strip(),
-            EncodedTemplate(_plain(filled(plain, words))),
-            EncodedTemplate(filled(rich, escaped)),
+            filled(subject, event_values).strip(),
+            EncodedTemplate(_plain(filled(plain, event_values))),
+            EncodedTemplate(filled(html, escaped)),
         )
 
 
@@ -133,5 +132,5 @@ def _blanks(names: tuple[str, ...]) -> dict[str, str]:
 
 
 def _plain(text: str) -> str:
-    """Without no-break spaces, which are in the way when people search or copy plain text."""
+    """Replace no-break spaces, which hinder searching and copying plain text."""
     return text.replace(NO_BREAK, " ")

@@ -3,9 +3,9 @@
 The icalendar package builds the common part once; the recipient's lines are inserted. Times are in UTC, so
 the file needs no time zone rules. The UID is the registration's id and never changes. SEQUENCE is the number
 of the fact, which rises with every change of the registration and its event, so that an older mail never
-undoes a newer one. Facts are numbered anew after a restore, so the event's skipped seat numbers are added.
+undoes a newer one. Facts are numbered anew after a restore, so the event's skipped ticket numbers are added.
 The registration's link and ticket codes are left out: calendars are shared, and these give access to the
-seats.
+tickets.
 
 A REQUEST or CANCEL has only one UID (RFC 5546, 3.2), and Outlook ignores all events in it but the first. So a
 mail about several events has a part for each (RFC 6047, 2.4), or for many, one PUBLISH file to import.
@@ -78,7 +78,7 @@ class Invite:
         self._encoded, self._open = base64_lines(before[:whole]), before[whole:]
 
     def files(self, entry: Entry) -> list[CalendarFile]:
-        """The one file for this person."""
+        """Return the recipient's calendar file, as a list of one."""
         personal = _identity(entry.uid, entry.sequence, entry.stamp_ms) + _attendee(entry.name, entry.email)
         content = self._encoded + base64_lines(self._open + personal + self._after + _END)
         return [CalendarFile("invite.ics", self.method, content)]
@@ -128,7 +128,7 @@ def calendar_files(
     *,
     in_one_file: bool = False,
 ) -> list[CalendarFile]:
-    """The calendar files of a mail. People are a name and an address."""
+    """Return the calendar files of a mail. `organizer` and `attendee` are (name, address) pairs."""
     invites = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
     attendee_line = _attendee(*attendee) if invites else b""  # PUBLISH allows none
     components = []
@@ -195,7 +195,10 @@ def _common(
     page_url: str,
     join_url: str,
 ) -> tuple[bytes, bytes]:
-    """Cached, because it takes a millisecond."""
+    """Build the VEVENT lines before and after the recipient's.
+
+    Building takes a millisecond, hence the cache.
+    """
     entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
     name, address = organizer
     entry.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))

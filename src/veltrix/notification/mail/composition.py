@@ -47,8 +47,10 @@ class SenderIdentity:
         return f"From: {mime.mailbox(self.name, self.address)}\r\n{reply_to}"
 
     def under(self, branding: Branding, address: str = "") -> SenderIdentity:
-        """The same under an organizer's name, and from the `address` of their account. Replies go to the
-        organizer, if there is a contact address."""
+        """Return a copy with an organizer's name and account `address`.
+
+        Replies go to the organizer's contact address, if there is one.
+        """
         name = clean(branding.name)
         contact = mailable_email(branding.contact) if branding.contact else None
         reply_to = self.reply_to if contact is None else mime.mailbox(name, contact)
@@ -58,7 +60,10 @@ class SenderIdentity:
 def personal_headers(
     sender: SenderIdentity, to: str, message_id: str, created_ms: int, unsubscribe: str
 ) -> str:
-    """`unsubscribe` is the URL for the button of mail programs (RFC 2369, RFC 8058), and may be empty."""
+    """Return the headers that differ by recipient.
+
+    `unsubscribe` is the one-click unsubscribe URL (RFC 2369, RFC 8058), or empty.
+    """
     headers = (
         f"{sender.headers}To: {to}\r\n"
         f"Date: {mime.date_header(created_ms // 1000)}\r\n"
@@ -83,7 +88,9 @@ def common_headers(subject: str, language: str) -> str:
 
 
 def compose(headers: str, text: str, html: str, pictures: Sequence[str], attachments: Sequence[str]) -> bytes:
-    """A whole mail. Both texts are quoted-printable, and pictures and attachments are finished parts."""
+    """Assemble a mail from quoted-printable texts and from pictures and attachments that are complete MIME
+    parts.
+    """
     html_parts = (_HTML_WITH_PICTURES, html, *pictures, _RELATED_END) if pictures else (_HTML, html)
     body = [_ALTERNATIVE_BEGIN, _PLAIN, text, *html_parts, f"\r\n--{_ALTERNATIVE}--\r\n"]
     if attachments:

@@ -60,21 +60,24 @@ class TemplateFault(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The variables of a template: `common` ones are the same for all recipients, `personal` ones can only be
-    inserted, or (not `placed`) not used at all."""
+    """The variables that a template may use.
+
+    `common` ones are the same for all recipients. `personal` ones may only be inserted unchanged, and only if
+    `placed` is true.
+    """
 
     common: frozenset[str]
     personal: frozenset[str]
     placed: bool = True
 
 
-def compiled(field: str, source: str, known: Vocabulary, *, html: bool) -> Template:
-    """The template, checked and compiled. Raises `TemplateFault`."""
+def compiled(field: str, source: str, vocabulary: Vocabulary, *, html: bool) -> Template:
+    """Validate and compile a template. Raises `TemplateFault`."""
     environment = _environment(autoescape=html)
     try:
         source = _with_open_comments_as_text(environment, source)
         tree = environment.parse(source)  # unlike compiling, this does not compute anything
-        _Checker(field, known).check(tree)
+        _Checker(field, vocabulary).check(tree)
         return environment.from_string(source)
     except TemplateSyntaxError as error:
         raise TemplateFault(field, "template_syntax", line=error.lineno, reason=error.message) from None
@@ -87,7 +90,7 @@ def compiled(field: str, source: str, known: Vocabulary, *, html: bool) -> Templ
 
 
 def _with_open_comments_as_text(environment: ImmutableSandboxedEnvironment, source: str) -> str:
-    """`{#` without an end is no comment, but text such as Markdown's `{#anchor}`."""
+    """Escape each `{#` that is never closed, so that Markdown's `{#anchor}` is not read as a comment."""
     try:
         environment.parse(source)
     except TemplateSyntaxError:
@@ -125,15 +128,15 @@ def _environment(*, autoescape: bool) -> ImmutableSandboxedEnvironment:
 class _Checker:
     """Walks a template's tree, rejects what the language does not have, and adds up the cost."""
 
-    def __init__(self, field: str, known: Vocabulary) -> None:
+    def __init__(self, field: str, vocabulary: Vocabulary) -> None:
         self._field = field
-        self._known = known
+        self._known = vocabulary
         self._local: list[str] = []
         self._steps = 0
         self._chars = 0
 
     def check(self, tree: nodes.Template) -> None:
-        """Raises `TemplateFault`."""
+        """Raise `TemplateFault` if the template uses unsupported syntax or is too expensive."""
         self._body(tree.body, 1, 1)
 
     def _fault(self, node: nodes.Node, code: str, **params: object) -> TemplateFault:
@@ -165,16 +168,16 @@ class _Checker:
         self._body(node.else_, times, depth + 1)
 
     def _iterations(self, node: nodes.Node) -> int:
-        """How often a loop repeats. Its source must say so."""
+        """Return a loop's iteration count, which must be evident from literals."""
         if isinstance(node, nodes.List | nodes.Tuple):
             for item in node.items:
                 if not isinstance(item, nodes.Const):
                     raise self._fault(item, "template_computed")
             return len(node.items)
         if isinstance(node, nodes.Call) and isinstance(node.node, nodes.Name) and node.node.name == "range":
-            numbers = [each.value for each in node.args if isinstance(each, nodes.Const)]
+            numbers = [argument.value for argument in node.args if isinstance(argument, nodes.Const)]
             plain = not node.kwargs and node.dyn_args is None and node.dyn_kwargs is None
-            if plain and len(numbers) == len(node.args) and all(type(each) is int for each in numbers):
+            if plain and len(numbers) == len(node.args) and all(type(number) is int for number in numbers):
                 try:
                     return len(range(*numbers))
                 except OverflowError:
@@ -184,7 +187,7 @@ class _Checker:
         raise self._fault(node, "template_length")
 
     def _output(self, node: nodes.Node, times: int, depth: int) -> None:
-        """Something that is output: text or a value. Personal values are output unchanged."""
+        """Check an output node and add its estimated size. Personal values may only be output unchanged."""
         if isinstance(node, nodes.TemplateData):
             self._chars += times * len(node.data)
         else:
@@ -223,11 +226,11 @@ class _Checker:
         name = node.name
         if name in self._known.common or name in self._local:
             return
-        everything = sorted(self._known.common | (self._known.personal if self._known.placed else set()))
+        allowed = sorted(self._known.common | (self._known.personal if self._known.placed else set()))
         if name not in self._known.personal:
-            raise self._fault(node, "template_unknown", given=name, expected=", ".join(everything))
+            raise self._fault(node, "template_unknown", given=name, expected=", ".join(allowed))
         if not self._known.placed:
-            raise self._fault(node, "template_personal", given=name, expected=", ".join(everything))
+            raise self._fault(node, "template_personal", given=name, expected=", ".join(allowed))
         raise self._fault(node, "template_placed", given=name, example=f"{{{{ {name} }}}}")
 
     def _unsupported(self, node: nodes.Node) -> TemplateFault:

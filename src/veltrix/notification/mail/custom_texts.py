@@ -1,7 +1,7 @@
-"""Custom texts: organizers' own texts of mails, checked, compiled and cached.
+"""Validates, compiles and caches custom texts: the mail templates that organizers write.
 
-Like Veltrix's texts they are rendered once for all recipients, with blanks for personal values. So a mail
-with a custom text takes no longer to write.
+Like the built-in texts, they are rendered once for all recipients, with blanks (placeholders) for personal
+values. The template variable `seats` holds the ticket list.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from veltrix.ports.notification.settings import NoticeTemplate, NotificationSett
 
 _log = get_logger("notification")
 
-# The first release had texts of ours in these languages, and they went before an organizer's text in another
-# one. Readers of all other languages got the organizer's, and still do.
+# As in the first release, the built-in texts in these languages take precedence over an organizer's text in
+# another language. Readers of all other languages get the organizer's text.
 _OURS_FIRST: Final = ("en", "de")
 _ORGANIZERS_MAX: Final = 1_000
 _COMPILED_MAX: Final = 256
@@ -99,8 +99,8 @@ VARIABLES: Final = (
     Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
 )
 KNOWN: Final = Vocabulary(
-    frozenset(each.name for each in VARIABLES if not each.personal),
-    frozenset(each.name for each in VARIABLES if each.personal),
+    frozenset(variable.name for variable in VARIABLES if not variable.personal),
+    frozenset(variable.name for variable in VARIABLES if variable.personal),
 )
 FLAGS: Final = tuple(
     name
@@ -141,14 +141,14 @@ class CustomText:
 
     @property
     def used(self) -> frozenset[str]:
-        """The personal values that both parts use."""
+        """The personal variables that both the plain text and the HTML use."""
         sources = self.draft.text, self.draft.html or self.draft.text
         return frozenset(
-            name for name in KNOWN.personal if all(re.search(rf"\b{name}\b", each) for each in sources)
+            name for name in KNOWN.personal if all(re.search(rf"\b{name}\b", source) for source in sources)
         )
 
     def try_out(self) -> None:
-        """Render it with sample values for every variant of its kind. Raises `TemplateFault`."""
+        """Render the text with sample values for every variant of its kind. Raises `TemplateFault`."""
         for values in samples(NoticeKind(self.draft.kind)):
             self.rendered(values)
 
@@ -171,7 +171,7 @@ class CustomText:
         elif self._html is None:
             html = _page(escape(text), _brand(values))
         else:
-            marked = {name: Markup(each) for name, each in blanks.items()}  # noqa: S704 - a fixed text
+            marked = {name: Markup(placeholder) for name, placeholder in blanks.items()}  # noqa: S704 - a fixed text
             html = rendered("html", self._html, {**values, **marked})
         if self._html is None and is_right_to_left(self.draft.text):
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
@@ -208,8 +208,8 @@ class CustomTextCache:
                 self._known.clear()
                 self._found.clear()
             self._known[organizer] = {
-                (each.kind, each.locale.lower()): each
-                for each in await self._notification_settings.templates(organizer)
+                (template.kind, template.locale.lower()): template
+                for template in await self._notification_settings.templates(organizer)
             }
 
     def find(self, organizer: str, kind: str, locale: str, default: str) -> CustomText | None:
@@ -218,27 +218,27 @@ class CustomTextCache:
         The recipient's language comes first: the organizer's text in it, then Veltrix's. Only if there is
         neither, the organizer's text in the event's language.
         """
-        theirs = self._known.get(organizer)
-        if not theirs:
+        templates = self._known.get(organizer)
+        if not templates:
             return None
         key = (organizer, kind, locale, default)
         if key not in self._found:
             if len(self._found) >= _FOUND_MAX:
                 self._found.clear()  # recipients choose their locale, so there may be very many
-            self._found[key] = self.best(theirs.values(), kind, locale, default)
+            self._found[key] = self.best(templates.values(), kind, locale, default)
         return self._found[key]
 
     def best(
         self, templates: Iterable[NoticeTemplate], kind: str, locale: str, default: str
     ) -> CustomText | None:
-        """Like `find`, among these templates."""
-        left = {template.locale: template for template in templates if template.kind == kind}
-        for wanted in (locale, default):
-            while tag := best_tag((wanted,), left):
-                custom = self._compile(left.pop(tag))
+        """Return the best of these templates for a recipient, in the order of preference of `find`."""
+        candidates = {template.locale: template for template in templates if template.kind == kind}
+        for preferred in (locale, default):
+            while tag := best_tag((preferred,), candidates):
+                custom = self._compile(candidates.pop(tag))
                 if custom is not None:
                     return custom
-            if best_tag((wanted,), _OURS_FIRST) is not None:
+            if best_tag((preferred,), _OURS_FIRST) is not None:
                 return None
         return None
 
@@ -278,8 +278,9 @@ def status_of(kind: NoticeKind) -> RegistrationStatus:
 
 
 def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
-    """Sample values for every variant of a kind: each status, for contacts and holders of one seat, with
-    every optional value and with none."""
+    """Yield sample values for every variant of a kind: each status, for contacts and single-ticket
+    holders, with and without the optional values.
+    """
     for status in (kind.spec.status,) if kind.spec.status else _OPEN_ONES:
         for single in (False, True):
             for full in (True, False):
@@ -310,9 +311,9 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
 
 
 def _check_source(field: str, source: str) -> None:
-    most = limits.TEMPLATE_SUBJECT_MAX_CHARS if field == "subject" else limits.TEMPLATE_MAX_CHARS
-    if len(source) > most:
-        raise TemplateFault(field, "many_characters", count=len(source), most=most)
+    max_chars = limits.TEMPLATE_SUBJECT_MAX_CHARS if field == "subject" else limits.TEMPLATE_MAX_CHARS
+    if len(source) > max_chars:
+        raise TemplateFault(field, "many_characters", count=len(source), most=max_chars)
     if OPEN in source or CLOSE in source or "\0" in source:
         raise TemplateFault(field, "mail_character")
     if field == "subject" and ("\n" in source or "\r" in source):
@@ -358,8 +359,8 @@ def _brand(values: Mapping[str, Any]) -> str:
 
 
 def _formatted(source: str, brand: str) -> tuple[str, str]:
-    """A message as plain text and as HTML. It is formatted like a description."""
-    source = _URL_BLANK.sub(r"https://\g<0>", source)  # so that they are taken for the URLs that they will be
+    """Render a Markdown message as plain text and as HTML."""
+    source = _URL_BLANK.sub(r"https://\g<0>", source)  # so that Markdown treats these blanks as URLs
     parts = [str(markdown_to_html(part)) for part in source.split(blank("seats"))]
     html = _TABLE.format(blank("seats")).join(parts)
     for tag, styled in _STYLES.items():
@@ -369,16 +370,15 @@ def _formatted(source: str, brand: str) -> tuple[str, str]:
 
 
 def _page(text: str, brand: str) -> str:
-    """Escaped plain text as HTML with paragraphs, line breaks, links and the table of seats, below the
-    brand."""
-    made = [brand] if brand else []
+    """Convert escaped plain text to an HTML page with the brand, paragraphs, links and the ticket table."""
+    blocks = [brand] if brand else []
     for paragraph in re.split(r"\n[ \t]*\n", text.strip()):
-        before, seats, after = paragraph.partition(blank("seats"))
-        made += _lines(before)
-        if seats:
-            made.append(_TABLE.format(seats))
-        made += _lines(after)
-    return _PAGE.format("\n".join(made))
+        before, tickets_blank, after = paragraph.partition(blank("seats"))
+        blocks += _lines(before)
+        if tickets_blank:
+            blocks.append(_TABLE.format(tickets_blank))
+        blocks += _lines(after)
+    return _PAGE.format("\n".join(blocks))
 
 
 def _lines(text: str) -> list[str]:

@@ -1,4 +1,6 @@
-"""Reads the direct mails that registration has stored in admin actions."""
+"""Reads direct mails: finished mails that the registration service has stored, encrypted, in admin
+actions.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,10 @@ _CALENDAR_PART: Final = re.compile(
 
 
 def notice_for_direct_mail(action: AdminAction, channel: str) -> Notice:
-    """The notice's `seq` is that of the action, which has the encrypted mail, and its kind as the target."""
+    """Create the notice for a direct mail.
+
+    The notice's `seq` refers to the action, whose `target` holds the mail's kind.
+    """
     lifetime_s = spec_of(action.target).lifetime_s
     return Notice(
         id=direct_mail_id(action.seq, channel),
@@ -62,15 +67,15 @@ async def ids_of_erased_mails(
 ) -> list[str]:
     """The notice ids of an organizer's direct mails whose content was deleted because it named somebody
     who was erased. Raises the port's errors."""
-    found: list[str] = []
-    at = 0
-    while page := await notification_settings.actions(at, limits.ACTION_PAGE):
-        at = page[-1].seq
+    notice_ids: list[str] = []
+    last_seq = 0
+    while page := await notification_settings.actions(last_seq, limits.ACTION_PAGE):
+        last_seq = page[-1].seq
         for action in page:
-            theirs = action.kind is AdminActionKind.DIRECT_MAIL and action.organizer == organizer
-            if theirs and not action.payload:
-                found += [direct_mail_id(action.seq, channel) for channel in channels]
-    return found
+            is_own_mail = action.kind is AdminActionKind.DIRECT_MAIL and action.organizer == organizer
+            if is_own_mail and not action.payload:
+                notice_ids += [direct_mail_id(action.seq, channel) for channel in channels]
+    return notice_ids
 
 
 async def open_direct_mail(
@@ -83,8 +88,10 @@ async def open_direct_mail(
     if not actions[0].payload:
         return NoMessage(NoticeStatus.SUPPRESSED, "it was withdrawn, or the person was erased")
     try:
-        opened = decrypt_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.DIRECT_MAIL)
-        recipient, content = _decoder.decode(opened)
+        decrypted = decrypt_secret(
+            actions[0].payload, secret_key, notice.organizer, AdminActionKind.DIRECT_MAIL
+        )
+        recipient, content = _decoder.decode(decrypted)
     except (DecryptionError, msgspec.DecodeError):
         return UNREADABLE
     # Actions of release 0.1 hold the address as it was typed.
@@ -92,7 +99,10 @@ async def open_direct_mail(
 
 
 def with_sender(mail: Mail, sender: str) -> Mail:
-    """A stored mail from the address of an account, which may have been entered while the mail waited."""
+    """Return a stored mail with another sender address.
+
+    The organizer may have added a mail account while the mail was queued.
+    """
     head, _, body = mail.content.partition(b"\r\n\r\n")
     address = sender.encode()
     head = _FROM.sub(lambda match: match[1] + address, head + b"\r\n", 1)

@@ -1,4 +1,4 @@
-"""Which invoices go with a mail."""
+"""Selects the invoices that are attached to a mail."""
 
 from __future__ import annotations
 
@@ -11,20 +11,28 @@ from veltrix.notification.notice_data import NoticeData
 
 
 def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[Invoice]:
-    """Those that were written with what the mail is about. With a confirmation, a payment, a reminder to pay
-    and tickets that are sent again, also the one that holds, and the cancellation of the one before: a
-    bookkeeper needs both. So has an organizer's message that `shows_balance` to somebody who owes money. Only
-    their buyer gets them."""
+    """Return the invoices to attach to a mail. Only their buyer gets them.
+
+    These are the invoices issued with the change that the mail is about. Confirmations, payment mails,
+    payment reminders and resent tickets also carry the current invoice and the cancellation of its
+    predecessor, because a bookkeeper needs both. So does an organizer's message that `shows_balance` to
+    somebody who owes money.
+    """
     registration, previous_holder = data.registration, data.previous_holder
     if not registration.invoices or data.is_for_attendee or data.notice.kind == NoticeKind.HANDED_OVER:
         return []
     order = order_of(registration) if previous_holder is None else previous_holder.order
-    theirs = invoices_of(registration, order)
+    invoices = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
     is_of_change = kind.spec.source is Source.FACT and data.fact.event_after is None
-    found = [each for each in theirs if each.version == registration.version and is_of_change]
+    attached = [invoice for invoice in invoices if invoice.version == registration.version and is_of_change]
     reminds = shows_balance and registration.payment_state() is PaymentState.DUE
-    if (kind.spec.with_invoice or reminds) and theirs and theirs[-1] not in found and not theirs[-1].cancels:
-        found += [each for each in theirs[-2:-1] if each.cancels and each not in found]
-        found.append(theirs[-1])
-    return found
+    if (
+        (kind.spec.with_invoice or reminds)
+        and invoices
+        and invoices[-1] not in attached
+        and not invoices[-1].cancels
+    ):
+        attached += [invoice for invoice in invoices[-2:-1] if invoice.cancels and invoice not in attached]
+        attached.append(invoices[-1])
+    return attached

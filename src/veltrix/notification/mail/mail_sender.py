@@ -52,7 +52,10 @@ class MailSender:
         self._hashes = AddressHashes.from_secret(self.renderer.signer.secret)
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
-        """Mails in the wrong queue are put back, after moving them: an account was entered or removed."""
+        """Load the notices' data, and return a message builder for each.
+
+        Mails that are in the wrong queue, because an account was added or removed, are rerouted and requeued.
+        """
         notices, router = [claim.notice for claim in claimed], self.stores.router
         accounts = await router.accounts_for(notices) if router else [None for _ in notices]
         placed, misplaced = list[Claimed](), list[str]()
@@ -68,18 +71,23 @@ class MailSender:
         hashes = list(map(self._addresses, notices, contents))
         suppressed = await self._suppressed(notices, contents, hashes)
         return [
-            partial(NoMessage, NoticeStatus.SUPPRESSED, why)
-            if why is not None
+            partial(NoMessage, NoticeStatus.SUPPRESSED, reason)
+            if reason is not None
             else partial(self._message, content, account, addresses[0] if addresses else "")
-            for content, account, addresses, why in zip(contents, accounts, hashes, suppressed, strict=True)
+            for content, account, addresses, reason in zip(
+                contents, accounts, hashes, suppressed, strict=True
+            )
         ]
 
     def holds_unknown(self, target: str) -> bool:
-        """As configured, except for organizers' accounts, which no operator looks after."""
+        """Return whether mails with an unknown outcome wait for an operator.
+
+        Mails through organizers' accounts never do.
+        """
         return self.hold_unknown and target == self.transport.name
 
     async def forget(self, notices: list[str]) -> None:
-        """Have the transport delete them."""
+        """Delete the transport's stored copies of these notices' mails."""
         await self.transport.forget(notices)
 
     async def _load(self, claimed: Sequence[Claimed]) -> dict[str, _Content]:
@@ -124,18 +132,22 @@ class MailSender:
         if not data.person.email:  # registered at the door
             return NoMessage(NoticeStatus.SUPPRESSED, _NO_ADDRESS)
         if notice.kind == NoticeKind.MESSAGE:
-            over = self.renderer.messages.over(notice, self.data_loader.events.clock.now_ms())
-            if over:
-                return NoMessage(NoticeStatus.SUPPRESSED, over)
+            reason = self.renderer.messages.over(notice, self.data_loader.events.clock.now_ms())
+            if reason:
+                return NoMessage(NoticeStatus.SUPPRESSED, reason)
         files: Sequence[Attachment] = ()
         invoices = mailed_invoices(data, shows_balance=self.renderer.messages.shows_balance(notice))
         if invoices and self.attachments is not None:
             offered = self.renderer.brandings.find(notice.organizer, notice.event).languages
             language = written_language(data.person.locale, data.event.spec, offered)
-            found = self.attachments.find(notice.id, data.event, data.registration, invoices, language)
-            if isinstance(found, float):
-                return NoMessage(NoticeStatus.PENDING, "its invoice is being drawn", round(found * 1000))
-            files = found
+            files_or_wait_s = self.attachments.find(
+                notice.id, data.event, data.registration, invoices, language
+            )
+            if isinstance(files_or_wait_s, float):
+                return NoMessage(
+                    NoticeStatus.PENDING, "its invoice is being drawn", round(files_or_wait_s * 1000)
+                )
+            files = files_or_wait_s
         try:
             return self.renderer.mail(data, files, sender)
         except MailImpossible as error:
@@ -158,9 +170,9 @@ class MailSender:
     async def _suppressed(
         self, notices: Sequence[Notice], contents: Sequence[_Content], hashes: Sequence[list[str]]
     ) -> list[str | None]:
-        """For each notice why its recipient must not get it; None if nothing forbids it."""
+        """Return the reason why each notice is suppressed, or None if it may be sent."""
         pairs_of = [
-            [(notice.organizer, each) for each in addresses]
+            [(notice.organizer, address) for address in addresses]
             for notice, addresses in zip(notices, hashes, strict=True)
         ]
         current = sorted({pairs[0] for pairs in pairs_of if pairs})
@@ -186,11 +198,14 @@ async def _categories(
     suppressed: Mapping[tuple[str, str], frozenset[str]],
     content: _Content,
 ) -> frozenset[str]:
-    """The suppressed categories of an address. Of its older spellings only what people chose counts."""
+    """Return the suppressed mail categories of an address.
+
+    For its older spellings, only suppressions that people chose count.
+    """
     categories = set[str]()
     for position, (organizer, address) in enumerate(pairs):
         if (organizer, address) in suppressed:
-            kept = await stores.notification_settings.suppressions(
+            rows = await stores.notification_settings.suppressions(
                 organizer,
                 (address, ""),
                 len(CATEGORIES) + 2,  # and those of all mail and of invitations
@@ -198,7 +213,7 @@ async def _categories(
             reasons = set(OF_PEOPLE if position else Reason)
             if _is_owed_to_entrant(content):
                 reasons.remove(Reason.MANUAL)
-            categories |= {row.category for row in kept if row.address == address and row.reason in reasons}
+            categories |= {row.category for row in rows if row.address == address and row.reason in reasons}
     return frozenset(categories)
 
 

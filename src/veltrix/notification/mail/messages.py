@@ -33,8 +33,10 @@ _UNSUBSCRIBE: Final = "unsubscribe"
 
 
 def message_text(draft: Draft) -> CustomText:
-    """The text of a message in one language. One that does not say how to get no more of them has that at
-    its end. Raises `TemplateFault`."""
+    """Compile a message in one language, adding an unsubscribe footer if it has no such link.
+
+    Raises `TemplateFault`.
+    """
     custom = CustomText(draft)
     if _UNSUBSCRIBE in custom.used:
         return custom
@@ -63,35 +65,38 @@ class MessageTexts:
 
     @classmethod
     def of(cls, drafts: Sequence[Draft]) -> MessageTexts:
-        """A message that is not sent yet, as number 0. Raises `TemplateFault`."""
-        made = cls()
-        made._known[0] = _Message(b"", {draft.locale: message_text(draft) for draft in drafts})
-        return made
+        """Return a cache that holds an unsent message under number 0, for previews.
+
+        Raises `TemplateFault`.
+        """
+        cache = cls()
+        cache._known[0] = _Message(b"", {draft.locale: message_text(draft) for draft in drafts})
+        return cache
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
         """Read the messages of these notices. Raises the port's errors."""
         store = self._notification_settings
-        wanted = {notice.seq: notice.organizer for notice in notices if notice.kind == NoticeKind.MESSAGE}
-        for seq, organizer in wanted.items():
+        organizers = {notice.seq: notice.organizer for notice in notices if notice.kind == NoticeKind.MESSAGE}
+        for seq, organizer in organizers.items():
             actions = [] if store is None else await store.actions(seq - 1, 1)
-            there = actions and actions[0].seq == seq and actions[0].kind is AdminActionKind.MESSAGE
-            payload = actions[0].payload if there else b""
-            known = self._known.pop(seq, None)
-            if known is None or known.payload != payload:
-                known = self._opened(organizer, payload)
+            exists = actions and actions[0].seq == seq and actions[0].kind is AdminActionKind.MESSAGE
+            payload = actions[0].payload if exists else b""
+            message = self._known.pop(seq, None)
+            if message is None or message.payload != payload:
+                message = self._opened(organizer, payload)
             if len(self._known) >= limits.MESSAGES_CACHED:
                 del self._known[next(iter(self._known))]
-            self._known[seq] = known
+            self._known[seq] = message
 
     def over(self, notice: Notice, now_ms: int) -> str:
-        """Why this message is not sent any more; empty if it is."""
+        """Return why the notice's message must no longer be sent, or an empty string."""
         message = self._known.get(notice.seq)
         if message is None or not message.payload:
             return "the message was stopped"
         return "it is too late for the message" if 0 < message.expires_ms <= now_ms else ""
 
     def shows_balance(self, notice: Notice) -> bool:
-        """Whether it is a message that says what its reader has and has to pay."""
+        """Return whether the notice is a message that lists its recipient's tickets and balance."""
         message = self._known.get(notice.seq) if notice.kind == NoticeKind.MESSAGE else None
         return message is not None and any("seats" in text.used for text in message.texts.values())
 
@@ -113,9 +118,9 @@ class MessageTexts:
             )
         except (DecryptionError, msgspec.DecodeError):
             return _Message(payload, texts)
-        for each in content.texts:
+        for text in content.texts:
             try:
-                texts[each.locale] = message_text(draft_of(each))
+                texts[text.locale] = message_text(draft_of(text))
             except TemplateFault as fault:  # another version of Veltrix accepted it
                 _log.warning(
                     "template_unusable", organizer=organizer, kind=NoticeKind.MESSAGE.value, error=str(fault)

@@ -61,13 +61,13 @@ def measured(text: str) -> Encoded:
     return text, end, len(text) - text.rfind("\r\n") - 2
 
 
-def _breakable(found: Encoded) -> Encoded:
+def _breakable(value: Encoded) -> Encoded:
     """Leaves space for a soft break at the end, because the encoder may fill the last line completely."""
-    text, first, last = found
+    text, first, last = value
     if (first if last is None else last) < LINE_MAX_CHARS:
-        return found
-    at = -3 if text[-3] == "=" else -1
-    return measured(f"{text[:at]}{SOFT_BREAK}{text[at:]}")
+        return value
+    split_at = -3 if text[-3] == "=" else -1
+    return measured(f"{text[:split_at]}{SOFT_BREAK}{text[split_at:]}")
 
 
 @lru_cache(maxsize=512)
@@ -123,9 +123,9 @@ def blank(name: str) -> str:
     return f"{OPEN}{name}{CLOSE}"
 
 
-def filled(text: str, words: Mapping[str, str]) -> str:
+def filled(text: str, values: Mapping[str, str]) -> str:
     """A text with some of its blanks filled; the others stay."""
-    return _BLANK.sub(lambda found: words.get(found[1], found[0]), text)
+    return _BLANK.sub(lambda match: values.get(match[1], match[0]), text)
 
 
 def without_blanks(text: str) -> str:
@@ -134,8 +134,10 @@ def without_blanks(text: str) -> str:
 
 
 def clean(text: str) -> str:
-    """A text that people wrote, as one line that is safe anywhere in a mail. Old stored texts may not be
-    clean."""
+    """Sanitize user input into one line that is safe anywhere in a mail.
+
+    Older stored texts may be unsanitized.
+    """
     if text.isascii() and text.isprintable() and "  " not in text:
         return text.strip()
     return " ".join(composed(sanitize_line(composed(without_blanks(text)))).split())
@@ -205,5 +207,6 @@ def base64_lines(raw: bytes) -> str:
     """Bytes as base64 in lines of 76 characters, each ended by CRLF."""
     text = binascii.b2a_base64(raw, newline=False).decode("ascii")
     return (
-        "\r\n".join([text[at : at + LINE_MAX_CHARS] for at in range(0, len(text), LINE_MAX_CHARS)]) + "\r\n"
+        "\r\n".join([text[start : start + LINE_MAX_CHARS] for start in range(0, len(text), LINE_MAX_CHARS)])
+        + "\r\n"
     )

@@ -1,7 +1,10 @@
-"""Prepared templates: one kind of mail about one event in one language, with blanks for personal values.
+"""Prepared templates: one kind of mail about one event in one language, with blanks (placeholders) for
+personal values.
 
-Preparing one renders the text and builds the calendar file, in a few milliseconds. Writing a mail with it
-fills in the recipient's values, in some 50 microseconds.
+Fields and template variables called `seats` refer to the ticket list.
+
+Preparing a template renders the text and builds the calendar file, in a few milliseconds. Writing a mail with
+it fills in the recipient's values, in about 50 microseconds.
 """
 
 from __future__ import annotations
@@ -64,13 +67,15 @@ _IN_CALENDAR: Final = frozenset({_CONFIRMED, RegistrationStatus.CANCELLED})
 
 
 class Details(NamedTuple):
-    """What the texts say about add-ons, payment and others, if there is anything to say.
+    """Optional template inputs about add-ons, payment and other people.
 
-    `linked`: an attendee with a link to their ticket. `addon` is the category of the add-on that the notice
-    is about, and `addon_status` its status. `has_giver`: it is known who registered the reader or passed the
-    ticket on. `by_transfer`, `by_online`: how the registration is paid. `has_earlier`: the reader had
-    registered for the event before. `practises`: no money moved, and the tickets open no door.
-    `renewed`: the reader's ticket got a new code.
+    - `linked`: the recipient is an attendee with a link to their ticket.
+    - `addon`, `addon_status`: the ticket type and status of the add-on that the notice is about.
+    - `has_giver`: it is known who registered the recipient or transferred the ticket.
+    - `by_transfer`, `by_online`: the payment method.
+    - `has_earlier`: the recipient had registered for the event before.
+    - `practises`: the registration was made in test mode.
+    - `renewed`: the recipient's ticket got a new code.
     """
 
     linked: bool = False
@@ -89,15 +94,18 @@ _NO_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHI
 
 
 class Variant(NamedTuple):
-    """What a prepared template depends on beside the event. `single`: for an attendee, not the contact.
+    """The inputs of a prepared template besides the event; part of its cache key.
 
-    `moved_from` is the local time when a date of a series began before it moved. `by_card`: the date was
-    booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
-    `with_others`: the date was booked with others; if their hold ends too, they have no mail of their own.
-    `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
-    gave up for this one. `transferred`: the reader has transferred the tickets, and sees only their order.
-    Dates have a year if they are far from `today_ms`. `amount_label` names the main amount, if there is one.
-    `day` is the key of the one day that it is about; `reduced`: the price is lower because that is cancelled.
+    - `single`: the recipient is an attendee, not the contact.
+    - `today_ms`: dates far from this time are shown with their year.
+    - `moved_from`: the local start time before the date was moved.
+    - `by_card`: the date was booked with a pass. With `visit_back`, the pass regains the visit.
+    - `for_dates`: the mail only carries an invoice for several dates, and shows none of them.
+    - `with_others`: the date was booked with others, which get no separate mail if their hold ends too.
+    - `instead_of`: the local time of the date that the recipient rebooked from.
+    - `transferred`: the recipient has transferred the tickets, and sees only their order.
+    - `amount_label`: the label of the main amount, if any.
+    - `day`: the key of the day that the mail is about. With `reduced`, its cancellation lowered the price.
     """
 
     kind: NoticeKind
@@ -144,7 +152,7 @@ class Variant(NamedTuple):
     is_donation: bool = False
     suspicious: bool = False
     is_late: bool = False
-    """The reader's entry is not on the list of the draw, which had so many `entries`."""
+    """Whether the recipient's entry is missing from the draw's list. `entries` is the size of that list."""
     entries: int = 0
     beacon_given_up: bool = False
     sender: str = ""
@@ -186,7 +194,7 @@ class PersonalValues:
     entry_id: str = ""
     place: int = 0
     schedule: Sequence[ScheduleEntry] = ()
-    """Its slots get calendar files."""
+    """The recipient's schedule. A calendar file is attached for its slots."""
 
 
 class PreparedTemplate:
@@ -227,9 +235,11 @@ class PreparedTemplate:
             itemized=self._is_custom,
         )
         self._day = spec.day(variant.day)
-        own = spec.with_days(variant.ticket_days) if variant.ticket_days else spec
-        self._shown = spec.on_day(period) if (period := variant.span or self._day) else own
-        self._own_days = [day for day in own.days if day.key in variant.days] or own.scheduled_days()
+        ticket_spec = spec.with_days(variant.ticket_days) if variant.ticket_days else spec
+        self._shown = spec.on_day(period) if (period := variant.span or self._day) else ticket_spec
+        self._own_days = [
+            day for day in ticket_spec.days if day.key in variant.days
+        ] or ticket_spec.scheduled_days()
         holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
         self._join_url = variant.join_url if holds_ticket and layout.method != CANCEL else ""
         self.calendar_method = _calendar_method(layout, variant.status, event)
@@ -355,7 +365,10 @@ class PreparedTemplate:
         }
 
     def _card_values(self, variant: Variant) -> dict[str, object]:
-        """The event for Veltrix's text. An invoice for several dates shows none of them."""
+        """Return the values of the event card in the built-in text.
+
+        They are empty for an invoice for several dates.
+        """
         lists_days = self._shown.days and (self.layout.tickets or self.layout.method == REQUEST)
         if lists_days:
             card = days_card(self._shown.with_days(self._own_days), self._locale, self._fmt)
@@ -377,7 +390,11 @@ class PreparedTemplate:
         return f"{action}_files" if len(self._own_days) <= limits.MAIL_INVITATIONS_MAX else f"{action}_list"
 
     def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:
-        """Organizers' templates have them in `seats`. Veltrix's text has only the offer after a move."""
+        """Return the refund terms to show.
+
+        Custom templates get the full terms; the built-in text gets only the full refund offer after an event
+        has moved.
+        """
         spec = self._event.spec
         if not self._is_custom and not self._kind.spec.offers_refund:
             return ""
@@ -395,7 +412,10 @@ class PreparedTemplate:
         return f"{terms} {mail_wording(self.language, 'shared/refund_to_payer')}" if names_payer else terms
 
     def _is_gone(self, variant: Variant) -> bool:
-        """Whether the tickets in the mail are gone. Those of a cancelled event keep their status."""
+        """Return whether the mail's tickets are no longer valid.
+
+        Tickets of a cancelled event keep their status, so the event is checked too.
+        """
         if self.layout.ended is not None:
             return self.layout.ended
         return variant.status not in ACTIVE or self._event.status is EventStatus.CANCELLED
@@ -409,7 +429,9 @@ class PreparedTemplate:
         }
 
     def _series_date(self, variant: Variant) -> str:
-        """The date of a series that the event is, as people know it; empty for other events."""
+        """Return the formatted date of an occurrence of a series, as it was before a move; empty for other
+        events.
+        """
         spec = self._event.spec
         if not spec.is_date:
             return ""
@@ -424,34 +446,34 @@ class PreparedTemplate:
         pictures: list[str] = []
         amount = self._main_amount(personal.balance)
         plain = {"registration": ascii_of(personal.registration)}
-        rich = dict(plain)
-        payment, seats = Lines(), Lines()
+        html = dict(plain)
+        payment, tickets = Lines(), Lines()
         if personal.missing_files:
             self._lines.upload_link(
-                seats if self._is_custom else payment, personal.missing_files, personal.link
+                tickets if self._is_custom else payment, personal.missing_files, personal.link
             )
         if self.layout.seats and self._is_custom:
-            self._all_lines(seats, personal, pictures)
+            self._all_lines(tickets, personal, pictures)
         elif self.layout.seats:
-            self._short_lines(payment, seats, personal, pictures)
-        plain["payment"], rich["payment"] = payment.encoded()
-        plain["seats"], rich["seats"] = seats.encoded()
-        plain["amount"], rich["amount"] = in_both(amount, amount.replace(NO_BREAK, " "))
-        plain["name"], rich["name"] = in_both(name, mime.isolated(name))
-        plain["link"], rich["link"] = in_both(personal.link)
-        plain["unsubscribe"], rich["unsubscribe"] = in_both(personal.unsubscribe)
-        plain["giver"] = rich["giver"] = plain["earlier"] = rich["earlier"] = mime.NOTHING
-        plain["decline_note"] = rich["decline_note"] = mime.NOTHING
+            self._short_lines(payment, tickets, personal, pictures)
+        plain["payment"], html["payment"] = payment.encoded()
+        plain["seats"], html["seats"] = tickets.encoded()
+        plain["amount"], html["amount"] = in_both(amount, amount.replace(NO_BREAK, " "))
+        plain["name"], html["name"] = in_both(name, mime.isolated(name))
+        plain["link"], html["link"] = in_both(personal.link)
+        plain["unsubscribe"], html["unsubscribe"] = in_both(personal.unsubscribe)
+        plain["giver"] = html["giver"] = plain["earlier"] = html["earlier"] = mime.NOTHING
+        plain["decline_note"] = html["decline_note"] = mime.NOTHING
         if personal.decline_note:
-            plain["decline_note"], rich["decline_note"] = in_both(clean(personal.decline_note))
-        self._fill_in_entry(personal, plain, rich)
+            plain["decline_note"], html["decline_note"] = in_both(clean(personal.decline_note))
+        self._fill_in_entry(personal, plain, html)
         if personal.earlier:
-            plain["earlier"], rich["earlier"] = in_both(personal.earlier)
+            plain["earlier"], html["earlier"] = in_both(personal.earlier)
         if personal.giver:
             giver = clean(personal.giver)
-            plain["giver"], rich["giver"] = in_both(giver, mime.isolated(giver))
+            plain["giver"], html["giver"] = in_both(giver, mime.isolated(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
-        plain["deadline"], rich["deadline"] = in_both(deadline, deadline.replace(NO_BREAK, " "))
+        plain["deadline"], html["deadline"] = in_both(deadline, deadline.replace(NO_BREAK, " "))
         headers, subject = self._headers, self._text.subject
         if mime.OPEN in subject:
             headers = common_headers(mime.filled(subject, {"amount": amount}), self._text_language)
@@ -459,7 +481,7 @@ class PreparedTemplate:
         return compose(
             personal_headers(self._sender, to, personal.notice, personal.created_ms, unsubscribe) + headers,
             self._text.text.fill(plain),
-            self._text.html.fill(rich),
+            self._text.html.fill(html),
             pictures,
             self._attachments(personal),
         )
@@ -470,32 +492,37 @@ class PreparedTemplate:
             calendars += self._slot_files(personal.schedule, personal.entry)
         return [*map(calendar_part, calendars), *(pdf_part(file) for file in personal.files if file.content)]
 
-    def _slot_files(self, schedule: Sequence[ScheduleEntry], own: Entry) -> list[CalendarFile]:
-        event, sender, ends = self._event, self._sender, self.calendar_method == CANCEL
+    def _slot_files(self, schedule: Sequence[ScheduleEntry], entry: Entry) -> list[CalendarFile]:
+        event, sender, cancels_all = self._event, self._sender, self.calendar_method == CANCEL
         entries = [
-            CalendarEntry(replace(event, spec=spec), uid, own.sequence, cancelled or ends, self._join_url)
-            for uid, spec, cancelled in calendar_slots(event.spec, own.uid, schedule)
+            CalendarEntry(
+                replace(event, spec=spec), uid, entry.sequence, cancelled or cancels_all, self._join_url
+            )
+            for uid, spec, cancelled in calendar_slots(event.spec, entry.uid, schedule)
         ]
-        people = (sender.name, sender.address), (own.name, own.email)
-        files = calendar_files(entries, self._locale, *people, sender.base_url, own.stamp_ms)
+        people = (sender.name, sender.address), (entry.name, entry.email)
+        files = calendar_files(entries, self._locale, *people, sender.base_url, entry.stamp_ms)
         return [file._replace(name=f"slot-{file.name}") for file in files]
 
     def _fill_in_entry(
-        self, personal: PersonalValues, plain: dict[str, mime.Encoded], rich: dict[str, mime.Encoded]
+        self, personal: PersonalValues, plain: dict[str, mime.Encoded], html: dict[str, mime.Encoded]
     ) -> None:
         if not personal.entry_id:
             plain.update(_NO_ENTRY)
-            rich.update(_NO_ENTRY)
+            html.update(_NO_ENTRY)
             return
-        plain["entry_id"], rich["entry_id"] = in_both(personal.entry_id)
-        plain["entry_code"], rich["entry_code"] = in_both(short_entry(personal.entry_id))
-        plain["place"], rich["place"] = in_both(self._fmt.count(personal.place) if personal.place else "")
+        plain["entry_id"], html["entry_id"] = in_both(personal.entry_id)
+        plain["entry_code"], html["entry_code"] = in_both(short_entry(personal.entry_id))
+        plain["place"], html["place"] = in_both(self._fmt.count(personal.place) if personal.place else "")
 
     def _main_amount(self, balance: Balance | None) -> str:
         return "" if balance is None else self._fmt.money(balance.main_minor, balance.statement.currency)
 
     def _deadline(self, at_ms: int) -> str:
-        """For a withdrawal, it is the time of its arrival, in full because the mail is a legal record."""
+        """Format the `deadline` value.
+
+        For a withdrawal it is the time of receipt, written in full because the mail is a legal record.
+        """
         spec = self._event.spec
         if self._is_custom:
             return format_instant(at_ms, spec.time_zone, self.language)
@@ -504,7 +531,7 @@ class PreparedTemplate:
         return event_deadline(at_ms, spec, self._fmt)
 
     def _all_lines(self, lines: Lines, personal: PersonalValues, pictures: list[str]) -> None:
-        """The variable `seats` of organizers' templates."""
+        """Add the lines of the `seats` variable of custom templates: tickets, sums, payment and invoices."""
         balance = personal.balance
         if self._join_url:
             self._lines.join_link(lines, self._join_url)
@@ -517,7 +544,7 @@ class PreparedTemplate:
         self._lines.files(lines, personal.files, personal.file_urls)
 
     def _short_lines(self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]) -> None:
-        """What Veltrix's text has above and below its button."""
+        """Add the lines that the built-in text shows above and below its button."""
         layout, balance, tickets = self.layout, personal.balance, personal.seats
         if balance is not None and balance.hides_prices:
             tickets = [ticket.without_prices() for ticket in tickets]
@@ -531,7 +558,7 @@ class PreparedTemplate:
             self._lines.sums(below, sums, balance.statement.currency)
         elif layout.tickets and layout.sums and not layout.ended:
             self._lines.costs(below, personal.seats)
-        if layout.codes:  # they take much room
+        if layout.codes:  # QR codes are large, so they come last
             self._lines.tickets(below, tickets, personal.notice, pictures)
         self._lines.files(below, personal.files, personal.file_urls)
 
@@ -539,7 +566,7 @@ class PreparedTemplate:
 def _layout(variant: Variant, custom: CustomText | None) -> Layout:
     layout = variant.kind.spec.layout
     if variant.kind is NoticeKind.MESSAGE and custom is not None and "seats" not in custom.used:
-        layout = replace(layout, seats=False)  # nor the pictures of their codes
+        layout = replace(layout, seats=False)  # also omits the QR code images
     if variant.is_donation:
         layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
     return layout

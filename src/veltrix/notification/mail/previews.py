@@ -73,7 +73,7 @@ _compiled = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
 @dataclass(frozen=True, slots=True)
 class TemplatePreviews:
-    """The port `Previews`, with the templates of real mails."""
+    """The implementation of the `Previews` port, which uses the same templates as real mails."""
 
     sender: SenderIdentity
     texts: BuiltInTexts
@@ -85,14 +85,13 @@ class TemplatePreviews:
 
     @property
     def variables(self) -> Sequence[Variable]:
-        """All variables."""
         return VARIABLES
 
     def faults(self, draft: Draft) -> list[Fault]:
-        """The faults in its kind and language, else the first fault in its text."""
-        found = [each.fault for each in check_place(draft)]
-        if found:
-            return found
+        """Return the faults in a draft's kind and language, or else the first fault in its text."""
+        faults = [fault.fault for fault in check_place(draft)]
+        if faults:
+            return faults
         try:
             CustomText(draft).try_out()
         except TemplateFault as error:
@@ -100,33 +99,33 @@ class TemplatePreviews:
         return []
 
     def warnings(self, draft: Draft) -> list[str]:
-        """What recipients would miss."""
+        """Return a warning for each important variable that the draft omits."""
         custom = CustomText(draft)
         template = self._template(draft, _event(None), custom)
-        missed: list[str] = []
+        warnings: list[str] = []
         if template.layout.link and "link" not in custom.used:
-            missed.append("no 'link': without it people cannot get to their registration")
+            warnings.append("no 'link': without it people cannot get to their registration")
         if template.layout.deadline and "deadline" not in custom.used:
-            missed.append("no 'deadline': people do not learn until when they must act")
+            warnings.append("no 'deadline': people do not learn until when they must act")
         ticketed = status_of(NoticeKind(draft.kind)) is RegistrationStatus.CONFIRMED
         if template.layout.seats and ticketed and "seats" not in custom.used:
-            missed.append("no 'seats': people do not get their ticket codes")
+            warnings.append("no 'seats': people do not get their ticket codes")
         if spec_of(draft.kind).category and "unsubscribe" not in custom.used:
-            missed.append("no 'unsubscribe': only mail programs with a button of their own can offer it")
-        return missed
+            warnings.append("no 'unsubscribe': only mail programs with a button of their own can offer it")
+        return warnings
 
     def preview(self, draft: Draft, event: Event | None, branding: Branding = NO_BRANDING) -> MailPreview:
         """The mail as its recipient reads it."""
         return _shown(self.mail(draft, event, "alex@sample.example", "ntc_sample", branding))
 
     def message_faults(self, draft: Draft) -> list[Fault]:
-        """The faults in a message's language, else the first fault in its text."""
-        found = [each.fault for each in check_locale(draft)]
+        """Return the faults in a message's language and the first fault in its text."""
+        faults = [fault.fault for fault in check_locale(draft)]
         try:
             message_text(draft).try_out()
         except TemplateFault as error:
-            found.append(error.fault)
-        return found
+            faults.append(error.fault)
+        return faults
 
     def message(
         self,
@@ -154,9 +153,18 @@ class TemplatePreviews:
         return _shown(renderer.mail(data).content)
 
     def on_page(
-        self, draft: Draft, event: Event, registration: Registration, seat: int | None, name: str, link: str
+        self,
+        draft: Draft,
+        event: Event,
+        registration: Registration,
+        seat: int | None,
+        name: str,
+        link: str,
     ) -> tuple[str, str] | None:
-        """A pinned message, with the same variables as in the reader's mail."""
+        """Render a pinned message for the contact, or for the holder of the ticket with the number `seat`.
+
+        It has the same variables as the mail.
+        """
         locale, join_url = locale_of(event, draft.locale), join_url_for(event, registration, seat)
         variant = Variant(
             NoticeKind.MESSAGE,
@@ -182,24 +190,24 @@ class TemplatePreviews:
         branding: Branding = NO_BRANDING,
     ) -> bytes:
         """The mail of a sample person, addressed to `recipient`."""
-        checked = mailable_email(recipient)
-        if checked is None:
+        address = mailable_email(recipient)
+        if address is None:
             raise ValueError("invalid e-mail address")
-        about = _event(event)
+        shown_event = _event(event)
         custom = None
         if draft.text:
             custom = message_text(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
-        template = self._template(draft, about, custom, branding)
+        template = self._template(draft, shown_event, custom, branding)
         base_url = self.sender.base_url
-        ticket_type = about.spec.categories[0]
+        ticket_type = shown_event.spec.categories[0]
         personal = PersonalValues(
             notice=identity,
             created_ms=_MADE_MS,
             name=_sample(template.language, "person"),
-            email=checked,
+            email=address,
             registration=_REGISTRATION,
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
-            deadline_ms=about.spec.starts_ms() - limits.DAY_MS,
+            deadline_ms=shown_event.spec.starts_ms() - limits.DAY_MS,
             seats=[
                 TicketLine(
                     1, 1, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "", _TICKET
@@ -208,7 +216,7 @@ class TemplatePreviews:
                     2, 2, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "Robin", _TICKET
                 ),
             ],
-            entry=Entry(_REGISTRATION, 1, _MADE_MS, _sample(template.language, "person"), checked)
+            entry=Entry(_REGISTRATION, 1, _MADE_MS, _sample(template.language, "person"), address)
             if template.invite
             else None,
             unsubscribe=f"{base_url}/u/sample" if spec_of(draft.kind).category else "",
@@ -220,7 +228,11 @@ class TemplatePreviews:
     def customized(
         self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
     ) -> Letter | None:
-        """A text that fails for this event counts as missing, as it does for the notice itself."""
+        """Render a direct mail with the organizer's custom text for the notice that it replaces.
+
+        The letter `seats` holds the ticket list. Return None if there is no custom text, or if it fails for
+        this event.
+        """
         event, order = notice.event, notice.registration
         custom = CustomTextCache().best(templates, notice.kind, notice.locale, event.spec.title.default)
         if custom is None:
@@ -252,14 +264,14 @@ class TemplatePreviews:
         )
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:
-        """A mail with this text."""
-        checked = mailable_email(recipient)
-        if checked is None:
+        """Encode a rendered direct mail as a MIME message."""
+        address = mailable_email(recipient)
+        if address is None:
             raise ValueError("invalid e-mail address")
         sender = self.sender.under(letter.branding, letter.sender)
-        headers = personal_headers(sender, checked, identity, created_ms, letter.unsubscribe)
+        headers = personal_headers(sender, address, identity, created_ms, letter.unsubscribe)
         headers += common_headers(letter.subject, letter.language)
-        organizer, attendee = (sender.name, sender.address), (letter.name, checked)
+        organizer, attendee = (sender.name, sender.address), (letter.name, address)
         files = calendar_files(
             letter.calendar,
             letter.language,
@@ -292,7 +304,7 @@ def _event(event: Event | None) -> Event:
 def _sample_event() -> EventSpec:
     """An event with a title, venue and ticket in every language."""
     title, venue, ticket = (
-        Text(DEFAULT, {each: _sample(each, name) for each in LANGUAGES})
+        Text(DEFAULT, {language: _sample(language, name) for language in LANGUAGES})
         for name in ("event", "venue", "ticket")
     )
     return EventSpec(
@@ -312,11 +324,11 @@ def _sample(language: str, name: str) -> str:
 
 
 def _shown(raw: bytes) -> MailPreview:
-    """A mail as it is read."""
+    """Extract the subject, plain text and HTML from an encoded mail."""
     mail = BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)
-    plain, rich = mail.get_body(("plain",)), mail.get_body(("html",))
-    assert plain is not None and rich is not None, "every mail has both parts"
-    return MailPreview(str(mail["subject"]), _content(plain), _with_pictures(_content(rich), mail))
+    plain, html = mail.get_body(("plain",)), mail.get_body(("html",))
+    assert plain is not None and html is not None, "every mail has both parts"
+    return MailPreview(str(mail["subject"]), _content(plain), _with_pictures(_content(html), mail))
 
 
 def _with_pictures(html: str, mail: EmailMessage) -> str:

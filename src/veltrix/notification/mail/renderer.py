@@ -1,4 +1,8 @@
-"""Writes the finished mail of a notice."""
+"""Renders the mail of a notice: chooses a template variant and fills in the recipient's values.
+
+`registration.seats` holds tickets and add-ons, `fact.seat` a ticket number, and `box` a person's encrypted
+data. `single` means that the recipient holds a ticket in somebody else's registration.
+"""
 
 from __future__ import annotations
 
@@ -128,8 +132,8 @@ class Renderer:
         kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
         variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
         custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
-        shows_seats = not variant.for_dates and not variant.transferred
-        tickets = _shown_tickets(data) if shows_seats else []
+        shows_tickets = not variant.for_dates and not variant.transferred
+        tickets = _shown_tickets(data) if shows_tickets else []
         people = sum(ticket.admits for ticket in registration.tickets())
         lines = self._lines(tickets, data, kind)
         shows_money = kind.spec.layout.seats and not (single or variant.for_dates or asks_for_code)
@@ -144,10 +148,10 @@ class Renderer:
         if event.spec.days or event.spec.programme:
             variant = _with_moved_slots(_with_schedule(variant, data, schedule), data, lines)
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
-        if balance and balance.statement.total_minor and registration.status in SEATED and shows_seats:
+        if balance and balance.statement.total_minor and registration.status in SEATED and shows_tickets:
             balance = balance._replace(terms=template.refund_terms(registration, balance, notice.created_ms))
         deadline_ms = registration.pay_by_ms if template.layout.deadline else None
-        if kind is NoticeKind.WITHDRAWN:  # it says when that arrived
+        if kind is NoticeKind.WITHDRAWN:  # the mail states when the withdrawal was received
             deadline_ms = notice.created_ms
         personal = PersonalValues(
             notice=notice.id,
@@ -178,7 +182,7 @@ class Renderer:
     def _custom(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
         """The organizer's text for this mail, if there is one. Raises `MailImpossible`."""
         if variant.provisional or variant.suspicious:
-            return None  # it would not say what happened
+            return None  # a custom text would not explain this case
         if variant.status is RegistrationStatus.ENTERED and not variant.kind.spec.for_entrants:
             return None
         default, kind = event.spec.title.default, variant.kind
@@ -214,7 +218,6 @@ class Renderer:
         return f"{self.sender.base_url}/r/{self.signer.link(registration.id, registration.holder)}"
 
     def _file(self, data: NoticeData, file: Attachment) -> str:
-        """The URL of an invoice."""
         return f"{self.sender.base_url}/v1/registrations/{self._reader_link(data)}/invoices/{file.number}/pdf"
 
     def _unsubscribe(self, notice: Notice, email: str) -> str:
@@ -237,12 +240,12 @@ class Renderer:
     def _locale(self, event: Event, locale: str) -> str:
         locale = locale[:_LOCALE_MAX_CHARS]
         key = (event.id, event.version, locale)
-        found = self._locales.get(key)
-        if found is None:
+        resolved = self._locales.get(key)
+        if resolved is None:
             if len(self._locales) >= _LOCALES_MAX:
                 self._locales.clear()  # recipients choose their locale, so there may be very many
-            found = self._locales[key] = locale_of(event, locale)
-        return found
+            resolved = self._locales[key] = locale_of(event, locale)
+        return resolved
 
     def _template(
         self, event: Event, variant: Variant, custom: CustomText | None, branding: Branding
@@ -268,49 +271,49 @@ class Renderer:
         lines = [
             self._line(index, ticket, data, kind, single=data.is_for_attendee) for index, ticket in tickets
         ]
-        if cards_of(data.event.spec, data.registration):  # their codes open no door
+        if cards_of(data.event.spec, data.registration):  # the code of a pass is not valid for check-in
             lines = [line._replace(ticket="") for line in lines]
         if any(ticket.addon is not UNSET for ticket in data.registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         return lines
 
     def _line(
-        self, index: int, seat: Ticket, data: NoticeData, kind: NoticeKind, *, single: bool
+        self, index: int, ticket: Ticket, data: NoticeData, kind: NoticeKind, *, single: bool
     ) -> TicketLine:
-        """A seat as the recipient may see it: without the ticket and name of another holder."""
+        """Return a ticket's line as the recipient may see it, without another holder's code and name."""
         registration = data.registration
-        theirs = single or seat.box is None or named(seat)
+        is_visible = single or ticket.box is None or named(ticket)
         mark = ""
-        if not seat.active:
-            mark = "cancelled" if seat.passed_on is UNSET else "given_away"
-        elif not theirs:
+        if not ticket.active:
+            mark = "cancelled" if ticket.passed_on is UNSET else "given_away"
+        elif not is_visible:
             mark = "given_away"
-        elif kind is NoticeKind.MOVED and _has_moved(seat, data.fact):
+        elif kind is NoticeKind.MOVED and _has_moved(ticket, data.fact):
             mark = "changed"
         elif registration.is_practice:
             mark = "practice"
-        elif seat.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
+        elif ticket.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
             mark = "other_spot"
-        ticket = ""
-        if theirs and seat.active and seat.admits and _valid(data, kind):
-            ticket = self.signer.ticket(registration.event, seat.number, seat.holder)
+        code = ""
+        if is_visible and ticket.active and ticket.admits and _valid(data, kind):
+            code = self.signer.ticket(registration.event, ticket.number, ticket.holder)
         return TicketLine(
-            seat.number,
-            registration.place_of(seat.number),
-            seat.kind,
-            seat.price_minor,
-            seat.currency,
+            ticket.number,
+            registration.place_of(ticket.number),
+            ticket.kind,
+            ticket.price_minor,
+            ticket.currency,
             mark,
-            "" if single or not theirs else _attendee(data, index, seat),
-            ticket,
-            0 if seat.code is UNSET else _full_minor(seat, data.event.spec),
-            spot=registration.spot_of(seat) if theirs else None,
+            "" if single or not is_visible else _attendee(data, index, ticket),
+            code,
+            0 if ticket.code is UNSET else _full_minor(ticket, data.event.spec),
+            spot=registration.spot_of(ticket) if is_visible else None,
         )
 
-    def _entry(self, data: NoticeData, seat: int | None, recipient: str) -> Entry:
+    def _entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
         uid, sequence = data.registration.id, data.seq + data.skipped
-        if seat is not None:
-            uid = f"{uid}-{seat}"  # not the contact's entry: both may be in one calendar
+        if ticket_number is not None:
+            uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
         else:
             uid, sequence = data.person.calendar_uid_and_sequence(uid, sequence)
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
@@ -319,17 +322,19 @@ class Renderer:
 def _missing_files(
     data: NoticeData, tickets: Sequence[tuple[int, Ticket]], template: PreparedTemplate
 ) -> str:
-    """Mails that bring or reserve tickets ask for the files that their reader can upload."""
+    """Return the request to upload missing files, for mails that deliver or reserve tickets; otherwise
+    empty.
+    """
     registration, layout = data.registration, template.layout
     if not (template.has_link and (layout.codes or layout.deadline) and registration.status in SEATED):
         return ""
-    own = PersonalData(data.person, data.payload.form_version)
+    personal_data = PersonalData(data.person, data.payload.form_version)
     if data.is_for_attendee:
-        own.person, own.seats = (
+        personal_data.person, personal_data.seats = (
             None,
             {ticket.number: data.person for _, ticket in tickets if ticket.box is data.payload},
         )
-    return missing_files_text(data.event.spec.form, registration, own, template.language)
+    return missing_files_text(data.event.spec.form, registration, personal_data, template.language)
 
 
 def _asks_for_code(data: NoticeData) -> bool:
@@ -341,7 +346,7 @@ def _asks_for_code(data: NoticeData) -> bool:
 def _variant(
     data: NoticeData, kind: NoticeKind, locale: str, files: Sequence[Attachment], *, single: bool
 ) -> Variant:
-    """What the text of a mail depends on."""
+    """Return the template variant for a notice."""
     registration, person = data.registration, data.person
     today_ms = data.notice.created_ms // limits.DAY_MS * limits.DAY_MS  # the same at every attempt
     variant = Variant(
@@ -465,14 +470,14 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
 
 
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
-    """Whether the organizer added them, and they can pay online what is due."""
+    """Return whether the organizer added the registration, and the amount due can be paid online."""
     terms, tickets = data.event.spec.payment, data.registration.seats
     is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
     return is_due and terms is not None and terms.online is not None
 
 
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
-    """Whether one of these invoices has other dates than that of the registration, or its order has."""
+    """Return whether an attached invoice, or the order, covers dates other than the registration's."""
     if registration.account and registration.account.rebooked:
         return True
     attached = {file.number for file in files}
@@ -503,25 +508,25 @@ def _moved_from(fact: Fact) -> str:
 
 
 def _details(kind: NoticeKind, data: NoticeData) -> Details:
-    """What the text says about add-ons, payment and others."""
+    """Return the template inputs about add-ons, payment and other people."""
     registration = data.registration
     if kind.spec.about_addon:
-        about = [ticket for ticket in registration.seats if ticket.number == data.fact.seat]
+        addons = [ticket for ticket in registration.seats if ticket.number == data.fact.seat]
     elif kind is NoticeKind.ADDON_EXPIRED:
-        about = [ticket for ticket in registration.seats if _is(ticket, AddOnStatus.EXPIRED)]
+        addons = [ticket for ticket in registration.seats if _is(ticket, AddOnStatus.EXPIRED)]
     elif registration.status in SEATED:
-        about = [
+        addons = [
             ticket for ticket in registration.seats if ticket.active and _is(ticket, AddOnStatus.WAITING)
         ]
     else:
-        about = []
-    about = [ticket for ticket in about if ticket.addon is not UNSET]
+        addons = []
+    addons = [ticket for ticket in addons if ticket.addon is not UNSET]
     return _payment_details(kind, data)._replace(
         linked=any(
             ticket.person is not UNSET and ticket.box is data.payload for ticket in registration.seats
         ),
-        addon=about[0].kind if len(about) == 1 else "",
-        addon_status=about[0].addon.status.value if about and about[0].addon else "",
+        addon=addons[0].kind if len(addons) == 1 else "",
+        addon_status=addons[0].addon.status.value if addons and addons[0].addon else "",
         has_giver=data.giver in data.names,
         has_earlier=data.earlier is not None,
         renewed=any(ticket.box is data.payload for ticket in with_new_codes(data.fact)),
@@ -544,20 +549,20 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
     return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_practice)
 
 
-def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
+def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
     """The add-ons of a ticket, and those that it just lost or could not get."""
     registration, spec = data.registration, data.event.spec
     lines: list[AddOnLine] = []
     reminded = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
-    for seat in in_order_of_time(spec, registration.seats):
-        addon, slot = seat.addon, find_slot(spec, seat.slot)
+    for item in in_order_of_time(spec, registration.seats):
+        addon, slot = item.addon, find_slot(spec, item.slot)
         if reminded and slot and slot.row.day != reminded.key:
             continue
-        if addon is UNSET or addon.ticket != ticket or seat.is_of_former_holder:
+        if addon is UNSET or addon.ticket != ticket_number or item.is_of_former_holder:
             continue
         mark = ""
-        concerned = seat.number == data.fact.seat
-        if seat.active:
+        concerned = item.number == data.fact.seat
+        if item.active:
             if registration.status in SEATED and addon.status is not AddOnStatus.GIVEN:
                 mark = addon.status.value
             elif concerned and kind is NoticeKind.MOVED:
@@ -574,12 +579,12 @@ def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine,
             mark = "full"
         else:
             continue
-        lines.append(AddOnLine(seat.kind, seat.price_minor, seat.currency, mark, _full_minor(seat, spec)))
+        lines.append(AddOnLine(item.kind, item.price_minor, item.currency, mark, _full_minor(item, spec)))
     return tuple(lines)
 
 
 def _full_minor(ticket: Ticket, spec: EventSpec) -> int:
-    """The price without the code that counted for a seat; 0 if it lowered nothing."""
+    """Return a ticket's price before its discount code, or 0 if there was no discount."""
     if ticket.code is UNSET:
         return 0
     code, ticket_type = find_code(spec, ticket.code), spec.category(ticket.category)
@@ -606,8 +611,8 @@ def _shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
     if single:
         if ticket.box is None:
             return False
-        theirs = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
-        return theirs or ticket.box.key_id == data.payload.key_id
+        is_own = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
+        return is_own or ticket.box.key_id == data.payload.key_id
     return ticket.active or (
         data.fact.seat in (ticket.number, ticket.part_of)
         and data.fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
@@ -638,7 +643,7 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
 
 
 def _attendee(data: NoticeData, index: int, ticket: Ticket) -> str:
-    """The name of who has a ticket; empty if it is the contact's."""
+    """Return the name of a ticket's holder, or an empty string if that is the contact."""
     if ticket.box is not None:
         return data.names.get(ticket.box.key_id, "")
     attendees = data.person.attendees

@@ -42,8 +42,11 @@ RELATED: Final = "=_veltrix_related"
 
 
 class TicketLine(NamedTuple):
-    """A ticket in a mail. `attendee` and `ticket` may be empty. `full_minor` is the price without a discount;
-    0 if there is none. `place`: which ticket of the registration it is. `category` is its `Seat.kind`."""
+    """A ticket as shown in a mail.
+
+    `place` is its position in the registration, `category` its `Ticket.kind`, `ticket` its code and `spot`
+    its seat. `attendee` and `ticket` may be empty. `full_minor` is the price before a discount, or 0.
+    """
 
     number: int
     place: int
@@ -92,23 +95,30 @@ class Balance(NamedTuple):
     main_label: str = ""
     main_minor: int = 0
     hides_refunds: bool = False
-    """In a mail about a day that changes no price, an open refund would be taken for a new one."""
+    """Set in mails about a day that change no price, where a pending refund would be mistaken for a new
+    one.
+    """
     fee_label: str = "kept"
-    """What is kept of a cancelled event is no fee to the buyer: it may pay for days that took place."""
+    """The label of retained money.
+
+    For a cancelled event it is not a fee: it may pay for days that took place.
+    """
 
     @property
     def has_money(self) -> bool:
-        """Whether something is to be paid, or was."""
+        """Whether any money is due or was paid."""
         return bool(self.statement.total_minor or self.statement.payments)
 
     @property
     def pays_together(self) -> bool:
-        """The amount and reference of one occurrence are not those for a booking, which its page shows."""
+        """Whether the amount due is part of a booking, whose page shows the real amount and payment
+        reference.
+        """
         return self.booked and self.statement.due_minor > 0
 
     @property
     def hides_prices(self) -> bool:
-        """A new holder gets the ticket, not its price, unless that explains a debt."""
+        """Whether to hide prices: a new holder sees them only if they explain an amount due."""
         return self.statement.others_minor > 0 and not self.statement.due_minor
 
     def sums(self) -> dict[str, int]:
@@ -140,16 +150,16 @@ class Balance(NamedTuple):
         return next(((label, sums[label]) for label in _MAIN_AMOUNTS if sums.get(label)), ("", 0))
 
     def other_sums(self) -> dict[str, int]:
-        """The sums that say more than the main amount."""
+        """Return the sums that do not merely repeat the main amount."""
         main_label, main_minor = self.main_label, self.main_minor
-        said = _SAME_AMOUNTS.get(main_label, (main_label,))
+        main_labels = _SAME_AMOUNTS.get(main_label, (main_label,))
         omitted: tuple[str, ...] = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
         if self.hides_prices:
             omitted = (*omitted, "total", "paid_by_others")
         sums = {
             label: minor
             for label, minor in self.sums().items()
-            if minor and label not in omitted and not (label in said and minor == main_minor)
+            if minor and label not in omitted and not (label in main_labels and minor == main_minor)
         }
         if sums.keys() <= {"total", "paid"} and all(minor == main_minor for minor in sums.values()):
             return {}
@@ -158,7 +168,7 @@ class Balance(NamedTuple):
 
 
 class _Row(NamedTuple):
-    """What a rendered line depends on."""
+    """The inputs of a rendered line, used as its cache key."""
 
     category: str
     price_minor: int
@@ -217,7 +227,7 @@ class Lines:
     def add(self, template: MailText, **values: str) -> None:
         both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
         self.text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
-        self.html.append(template.html.fill({name: rich for name, (_, rich) in both.items()}))
+        self.html.append(template.html.fill({name: html for name, (_, html) in both.items()}))
 
     def new_paragraph(self) -> None:
         self.text.append("\r\n")
@@ -227,9 +237,11 @@ class Lines:
 
 
 class TicketLines:
-    """Writes these lines for the mails of one prepared template. Without `priced` they have no prices.
-    `by_card`: a pass has paid for the ticket, so it is not called free. `itemized`: tickets have their
-    numbers, discounts and taxes, as organizers' templates have always shown them."""
+    """Writes the ticket and payment lines for the mails of one prepared template.
+
+    Prices are shown only if `priced`. A ticket that a pass paid for (`by_card`) is not called free. With
+    `itemized`, tickets show numbers, discounts and taxes, as custom templates always have.
+    """
 
     def __init__(
         self,
@@ -261,13 +273,13 @@ class TicketLines:
         self._sums: dict[tuple[str, int, str], Lines] = {}
         self._transfers: dict[tuple[bool, bool], MailText] = {}
 
-    def tickets(self, lines: Lines, seats: Sequence[TicketLine], notice: str, pictures: list[str]) -> None:
-        """Adds the QR codes of the tickets to `pictures`."""
-        if seats and not self._itemized:
+    def tickets(self, lines: Lines, tickets: Sequence[TicketLine], notice: str, pictures: list[str]) -> None:
+        """Add the tickets to `lines`, and their QR codes to `pictures`."""
+        if tickets and not self._itemized:
             lines.new_paragraph()
-        for ticket in seats:
+        for ticket in tickets:
             row = self._row(ticket)
-            number = f" {ticket.place}" if len(seats) > 1 else ""
+            number = f" {ticket.place}" if len(tickets) > 1 else ""
             values = {"number": ascii_of(number), "ticket": ascii_of(ticket.ticket)}
             if ticket.ticket and self._has_qr_codes:
                 picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
@@ -281,17 +293,17 @@ class TicketLines:
                 seat = clean(ticket_spots_label(self._event.spec, [ticket.spot], self._language))
                 values["spot"], in_html["spot"] = in_both(seat, seat)
             if ticket.addons:
-                plain, rich = self._addons(ticket.addons)
+                plain, html = self._addons(ticket.addons)
                 values["addons"] = measured(plain)
                 lines.text.append(row.text.fill(values))
-                values["addons"] = measured(rich)
+                values["addons"] = measured(html)
             else:
                 lines.text.append(row.text.fill(values))
             values |= in_html
             lines.html.append(row.html.fill(values))
 
     def sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
-        """A line for each amount that is not zero."""
+        """Add a line for each non-zero amount."""
         amounts = [(label, minor) for label, minor in sums.items() if minor]
         if amounts and not self._itemized:
             lines.new_paragraph()
@@ -308,12 +320,12 @@ class TicketLines:
             lines.text += line.text
             lines.html += line.html
 
-    def costs(self, lines: Lines, seats: Sequence[TicketLine]) -> None:
-        """The total price of several tickets in each currency, for events that do not track payments."""
-        if len(seats) <= 1 or not self._priced:
+    def costs(self, lines: Lines, tickets: Sequence[TicketLine]) -> None:
+        """Add the total price of several tickets in each currency, for events that do not track payments."""
+        if len(tickets) <= 1 or not self._priced:
             return
         totals = Counter[str]()
-        for ticket in seats:
+        for ticket in tickets:
             if ticket.mark != "cancelled":
                 totals[ticket.currency] += ticket.price_minor
                 for addon in ticket.addons:
@@ -323,7 +335,7 @@ class TicketLines:
             self.sums(lines, {"total": minor}, currency)
 
     def payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
-        """How to pay what is due, and how a refund is made."""
+        """Add the payment instructions and the notes about refunds."""
         statement, terms, names = balance.statement, self._event.spec.payment, []
         if balance.pays_together:
             names += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
@@ -355,8 +367,7 @@ class TicketLines:
         lines.add(self._texts.file(self._language), title=title, url=url)
 
     def files(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
-        """A line for each file, with its link. If one cancels another, a sentence says what that means, and
-        others what else is to be said of them."""
+        """Add a link for each invoice, preceded by its notes and by an explanation of cancellations."""
         notes = [note for file in files for note in file.notes]
         if any(file.cancels for file in files):
             words = texts(self._language, "invoices")["mail"]
@@ -368,8 +379,10 @@ class TicketLines:
 
     def _addons(self, addons: Sequence[AddOnLine]) -> tuple[str, str]:
         rows = [
-            self._cached(_Row(*each[:4], named=False, ticketed=False, full_minor=each.full_minor, addon=True))
-            for each in addons
+            self._cached(
+                _Row(*addon[:4], named=False, ticketed=False, full_minor=addon.full_minor, addon=True)
+            )
+            for addon in addons
         ]
         return "".join(row.text.fill({}) for row in rows), "".join(row.html.fill({}) for row in rows)
 
@@ -381,15 +394,15 @@ class TicketLines:
         variant = bool(balance.deadline_ms), bool(code)
         if variant not in self._transfers:
             note = account.instructions
-            words = {
+            values = {
                 "holder": clean(account.account_holder),
-                "iban": " ".join(account.iban[at : at + 4] for at in range(0, len(account.iban), 4)),
+                "iban": " ".join(account.iban[start : start + 4] for start in range(0, len(account.iban), 4)),
                 "bic": clean(account.bic),
                 "note": "" if note is None else clean(note.best(self._locale)),
                 "dated": bool(balance.deadline_ms),
                 "coded": bool(code),
             }
-            self._transfers[variant] = self._texts.transfer(self._language, words)
+            self._transfers[variant] = self._texts.transfer(self._language, values)
         picture, deadline_ms = f"payment.{notice}@{self._domain}", balance.deadline_ms
         if code:
             pictures.append(_picture("payment", picture, qr_code(code).png()))
@@ -402,7 +415,7 @@ class TicketLines:
         )
 
     def _row(self, ticket: TicketLine) -> MailText:
-        # A plain tuple is equal to the `_Row`, and faster to make. Every seat of every mail needs one.
+        # A plain tuple is equal to the `_Row`, and faster to make. Every ticket of every mail needs one.
         key = (
             *ticket[2:6],
             ticket.attendee != "",
@@ -416,9 +429,9 @@ class TicketLines:
         return self._cached(_Row(*key)) if row is None else row
 
     def _cached(self, key: _Row) -> MailText:
-        found = self._rows.get(key)
-        if found is not None:
-            return found
+        cached = self._rows.get(key)
+        if cached is not None:
+            return cached
         if len(self._rows) >= _ROWS_MAX:
             self._rows.clear()
         plain, table = self._render_row(key, column=self._itemized), self._render_row(key, column=True)
@@ -426,7 +439,10 @@ class TicketLines:
         return row
 
     def _render_row(self, key: _Row, *, column: bool) -> MailText:
-        """Only HTML has columns. The lines in organizers' templates always have cents."""
+        """Render the line of a ticket or add-on.
+
+        `column` formats prices with cents, for HTML tables and custom templates.
+        """
         ticket_type = self._event.spec.category(split_seat_kind(key.category)[0])
         priced = self._priced and key.mark != "given_away"  # its price is in no total
         priced = priced and not (self._by_card and not key.addon)
@@ -460,7 +476,7 @@ class TicketLines:
 
 
 def ascii_of(text: str) -> mime.Encoded:
-    """A short text of letters and digits that Veltrix made: it needs no encoding."""
+    """Wrap a short generated ASCII text that needs no encoding."""
     return text, len(text), None
 
 

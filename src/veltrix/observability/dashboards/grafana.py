@@ -28,12 +28,12 @@ def to_json(board: Board, runbooks: str = RUNBOOKS) -> str:
     register_default_plugins()
     built = json.loads(json.dumps(_dashboard(board, runbooks).build(), cls=JSONEncoder))
     # Parse and encode again, so that the file contains the defaults that the SDK adds.
-    again = model.Dashboard.from_json(built)
-    return json.dumps(again, cls=JSONEncoder, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+    parsed = model.Dashboard.from_json(built)
+    return json.dumps(parsed, cls=JSONEncoder, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
 
 
 def _dashboard(board: Board, runbooks: str) -> builder.Dashboard:
-    it = (
+    dashboard = (
         builder.Dashboard(board.title)
         .uid(board.uid)
         .description(board.description)
@@ -48,15 +48,15 @@ def _dashboard(board: Board, runbooks: str) -> builder.Dashboard:
         .with_variable(builder.ConstantVariable("runbooks").value(runbooks))
     )
     for variable in board.variables:
-        it = it.with_variable(_variable(variable))
+        dashboard = dashboard.with_variable(_variable(variable))
     grid, number = Grid(), 0
     for row in board.rows:
         number += 1
-        it = it.with_row(builder.Row(row.title).id(number).grid_pos(_position(grid.heading())))
+        dashboard = dashboard.with_row(builder.Row(row.title).id(number).grid_pos(_position(grid.heading())))
         for panel in row.panels:
             number += 1
-            it = it.with_panel(_panel(panel, number, grid.panel(*panel.size)))
-    return it
+            dashboard = dashboard.with_panel(_panel(panel, number, grid.panel(*panel.size)))
+    return dashboard
 
 
 def _other_dashboards() -> builder.DashboardLink:

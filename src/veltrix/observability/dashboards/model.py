@@ -35,19 +35,19 @@ class Kind(StrEnum):
 
 
 class Level(NamedTuple):
-    """The colour from a value on; None is the lowest level."""
+    """A threshold: the colour that applies from `value` upwards. None marks the lowest level."""
 
     value: float | None
     colour: str
 
 
 def good_below(warning: float, bad: float) -> tuple[Level, ...]:
-    """Green, then orange, then red as the value rises."""
+    """Return thresholds that go from green to orange to red as the value rises."""
     return Level(None, "green"), Level(warning, "orange"), Level(bad, "red")
 
 
 def good_above(bad: float, warning: float) -> tuple[Level, ...]:
-    """Red, then orange, then green as the value rises."""
+    """Return thresholds that go from red to orange to green as the value rises."""
     return Level(None, "red"), Level(bad, "orange"), Level(warning, "green")
 
 
@@ -122,7 +122,6 @@ class Board:
     since: str = "now-1h"
 
     def panels(self) -> Iterator[Panel]:
-        """All panels."""
         for row in self.rows:
             yield from row.panels
 

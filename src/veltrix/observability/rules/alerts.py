@@ -437,13 +437,13 @@ _DAY_S: Final = 86_400
 _GIB: Final = 2**30
 
 
-def _lost(name: str, called: str, engine: str, summary: str) -> Alert:
+def _lost(name: str, label: str, engine: str, summary: str) -> Alert:
     """An alert for an engine that no process can reach."""
-    asked = f'veltrix_engine_up{{engine="{called}"}}'
+    selector = f'veltrix_engine_up{{engine="{label}"}}'
     return Alert(
         name=name,
         severity=Severity.CRITICAL,
-        expr=f"max({asked}) == 0",
+        expr=f"max({selector}) == 0",
         hold="20s",
         summary=summary,
         description=f"No process gets an answer from {engine}.",
@@ -451,7 +451,10 @@ def _lost(name: str, called: str, engine: str, summary: str) -> Alert:
 
 
 def _kafka_lost() -> Alert:
-    """Also fires when one of three brokers still answers, as it cannot acknowledge appends alone."""
+    """Return the alert for an unreachable Kafka.
+
+    It also fires when only one of three brokers is left, which cannot acknowledge appends alone.
+    """
     lost = _lost(
         "VeltrixKafkaLost", "log", "Kafka", "Too few Kafka brokers answer: no commands are accepted."
     )

@@ -30,10 +30,10 @@ class Recording:
 
     def document(self) -> dict[str, object]:
         """The rule in Prometheus' format."""
-        shown: dict[str, object] = {"record": self.record, "expr": self.expr}
+        rule: dict[str, object] = {"record": self.record, "expr": self.expr}
         if self.labels:
-            shown["labels"] = dict(self.labels)
-        return shown
+            rule["labels"] = dict(self.labels)
+        return rule
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +81,7 @@ class Group:
     rules: Sequence[Recording | Alert]
 
     def document(self, runbooks: str) -> dict[str, object]:
-        """The rule in Prometheus' format."""
+        """The group in Prometheus' format."""
         rules = [
             rule.document(runbooks) if isinstance(rule, Alert) else rule.document() for rule in self.rules
         ]

@@ -123,43 +123,43 @@ OBJECTIVES: Final = (ACCEPTED, DECIDED, NOTICES, PAGES, WAITING)
 def recordings(objective: Objective) -> list[Recording]:
     """Record events, errors, the burn rate over each window, and the remaining budget."""
     labels = {"objective": objective.name}
-    own = f'{{objective="{objective.name}"}}'
+    selector = f'{{objective="{objective.name}"}}'
 
     def ratio(window: str) -> str:
         return (
-            f"avg_over_time(veltrix:objective_errors:rate5m{own}[{window}])\n"
-            f"/ (avg_over_time(veltrix:objective_events:rate5m{own}[{window}]) > 0)\n"
+            f"avg_over_time(veltrix:objective_errors:rate5m{selector}[{window}])\n"
+            f"/ (avg_over_time(veltrix:objective_events:rate5m{selector}[{window}]) > 0)\n"
             f"/ {objective.budget:g}"
         )
 
-    found = [
+    rules = [
         Recording("veltrix:objective_events:rate5m", objective.events, labels),
         Recording("veltrix:objective_errors:rate5m", objective.errors, labels),
         Recording(
             "veltrix:objective_burn:rate5m",
-            f"veltrix:objective_errors:rate5m{own}\n"
-            f"/ (veltrix:objective_events:rate5m{own} > 0)\n"
+            f"veltrix:objective_errors:rate5m{selector}\n"
+            f"/ (veltrix:objective_events:rate5m{selector} > 0)\n"
             f"/ {objective.budget:g}",
             labels,
         ),
     ]
     # Longer windows use the recorded five-minute rates, which are only a few series.
-    found += [Recording(f"veltrix:objective_burn:rate{window}", ratio(window), labels) for window in WINDOWS]
-    found.append(Recording("veltrix:objective_budget_left:ratio30d", f"1 - (\n{ratio(PERIOD)}\n)", labels))
-    return found
+    rules += [Recording(f"veltrix:objective_burn:rate{window}", ratio(window), labels) for window in WINDOWS]
+    rules.append(Recording("veltrix:objective_budget_left:ratio30d", f"1 - (\n{ratio(PERIOD)}\n)", labels))
+    return rules
 
 
 def alerts(objective: Objective) -> list[Alert]:
     """One alert for each pair of windows, with the same name and runbook."""
-    own = f'{{objective="{objective.name}"}}'
+    selector = f'{{objective="{objective.name}"}}'
     return [
         Alert(
             name=objective.alert,
             severity=burn.severity,
             expr=(
-                f"veltrix:objective_burn:rate{burn.long}{own} > {burn.rate:g}\n"
-                f"and veltrix:objective_burn:rate{burn.short}{own} > {burn.rate:g}\n"
-                f"and sum_over_time(veltrix:objective_errors:rate5m{own}[{burn.long}]) * {INTERVAL_S}"
+                f"veltrix:objective_burn:rate{burn.long}{selector} > {burn.rate:g}\n"
+                f"and veltrix:objective_burn:rate{burn.short}{selector} > {burn.rate:g}\n"
+                f"and sum_over_time(veltrix:objective_errors:rate5m{selector}[{burn.long}]) * {INTERVAL_S}"
                 f" >= {FAILURES_LEAST}"
             ),
             hold=burn.hold,

@@ -32,7 +32,7 @@ _GUIDE: Final = "see docs/operators/cluster.md#generate-the-files"
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """`settings` are those of Veltrix, and `backup` has the options of pgBackRest."""
+    """The operator's inputs. `settings` configures Veltrix, and `backup` has the options of pgBackRest."""
 
     hosts: Sequence[str]
     settings: Settings

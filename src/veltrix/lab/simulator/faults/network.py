@@ -1,4 +1,6 @@
-"""Network faults, and writes that arrive after their sender has lost its partition."""
+"""Simulated network faults between hosts and engines (the log, ledger and other backing services),
+including writes that arrive after their sender has lost its partition.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +18,8 @@ async def cut(context: FaultContext, random: Random, fault: str, *, inward: bool
     """Separate a host from some engines for a while."""
     network, host = context.cluster.network, context.host(random)
     others = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
-    how = "both ways" if inward and outward else "inward" if inward else "outward"
-    context.say(fault, f"{host.name} {how} from {', '.join(others)}")
+    direction = "both ways" if inward and outward else "inward" if inward else "outward"
+    context.say(fault, f"{host.name} {direction} from {', '.join(others)}")
     network.cut(host.name, inward=inward, outward=outward, others=others)
     try:
         await context.last(random)
@@ -33,7 +35,6 @@ class Cut(Fault):
     name = "cut"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await cut(context, random, self.name, inward=True, outward=True)
 
 
@@ -43,7 +44,6 @@ class OneWayCut(Fault):
     name = "one_way_cut"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         inward = random.random() < 0.5
         await cut(context, random, self.name, inward=inward, outward=not inward)
 
@@ -54,7 +54,6 @@ class Clog(Fault):
     name = "clog"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         network, host = context.cluster.network, context.host(random)
         others = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
         pairs = [(host.name, other) for other in others] + [(other, host.name) for other in others]
@@ -86,7 +85,6 @@ class Loss(_NetworkDisturbance):
     name = "loss"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.disturb(context, random, lost=random.choice([0.01, 0.05, 0.2]))
 
 
@@ -96,7 +94,6 @@ class Delay(_NetworkDisturbance):
     name = "delay"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.disturb(context, random, latency_s=random.choice([0.01, 0.05, 0.2]))
 
 
@@ -106,7 +103,6 @@ class Reorder(_NetworkDisturbance):
     name = "reorder"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.disturb(context, random, delayed=0.1, delay_s=random.choice([0.05, 0.5, 2.0]))
 
 
@@ -116,7 +112,6 @@ class Duplicate(_NetworkDisturbance):
     name = "duplicate"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.disturb(context, random, duplicated=0.2)
 
 
@@ -126,7 +121,6 @@ class LostAnswers(_NetworkDisturbance):
     name = "lost_answers"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.disturb(context, random, answer_lost=0.1)
 
 
@@ -138,7 +132,7 @@ AWAY_S: Final = 0.0008
 
 
 LINGER_S: Final = 0.1
-"""By then the new owner has written something, if there is any work."""
+"""Time for the new owner to write something, if there is any work."""
 
 
 class LateWrites(Fault):
@@ -148,7 +142,6 @@ class LateWrites(Fault):
     name = "late_writes"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random, "processing")
         if random.random() < 0.6:
             await _delay_next(context, self.name, "commit", [host])
@@ -163,21 +156,20 @@ class LateTakeOver(Fault):
     share = 0.7
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         owner, hosts = context.host(random, "processing"), context.cluster.hosts.values()
         if owner.process is None:
             return
         context.cluster.crash(owner)
         others = [host for host in hosts if host.kind == "processing" and host is not owner]
-        keeping = asyncio.create_task(_delay_next(context, self.name, "take_over", others))
+        delay_task = asyncio.create_task(_delay_next(context, self.name, "take_over", others))
         try:
             await asyncio.sleep(LEASE_TTL_S / 2)
-            context.cluster.ensure(owner)  # to be the next one, if there is no third
-            await keeping
+            context.cluster.ensure(owner)  # it takes over next if there is no third host
+            await delay_task
         finally:
-            keeping.cancel()
+            delay_task.cancel()
             context.cluster.ensure(owner)
-            await asyncio.gather(keeping, return_exceptions=True)
+            await asyncio.gather(delay_task, return_exceptions=True)
 
 
 async def _delay_next(
@@ -188,59 +180,59 @@ async def _delay_next(
     delay_s: float = 0.0,
     linger_s: float = 0.0,
 ) -> None:
-    """Hold back the next such write of one of these hosts until another process has taken over, and
-    `linger_s` longer.
+    """Hold back the next call of the ledger's `method` by one of `hosts`, until `linger_s` after another
+    process has taken over.
 
-    With `delay_s` the write itself passes, and what follows within that time is held back.
+    With `delay_s`, that call passes, and the host's messages are held back from `delay_s` later.
     """
     network, ledger_engine = context.cluster.network, context.cluster.engines.ledger
     ledgers: list[Any] = [host.service.ledger for host in hosts if host.service is not None]
-    kept: list[str] = []
-    over = False
+    delayed_hosts: list[str] = []
+    finished = False
 
-    def stop(name: str) -> None:
-        if not over:
+    def isolate(name: str) -> None:
+        if not finished:
             network.clog(name, "ledger")
             network.cut(name, others=["coordinator"])
 
-    def keeping(ledger: Any, name: str) -> Any:
-        real = getattr(ledger, method)
+    def wrap_method(ledger: Any, name: str) -> Any:
+        original = getattr(ledger, method)
 
-        async def keep(*args: Any) -> Any:
-            if not kept:
-                kept.append(name)
+        async def delayed_write(*args: Any) -> Any:
+            if not delayed_hosts:
+                delayed_hosts.append(name)
                 context.say(fault, name)
                 if delay_s:
-                    context.cluster.loop.call_later(delay_s, stop, name)
+                    context.cluster.loop.call_later(delay_s, isolate, name)
                 else:
-                    stop(name)
-            return await real(*args)
+                    isolate(name)
+            return await original(*args)
 
-        return keep
+        return delayed_write
 
     for ledger, host in zip(ledgers, [host for host in hosts if host.service is not None], strict=True):
-        setattr(ledger, method, keeping(ledger, host.name))
-    owned, ends_s = _owners(context), context.cluster.loop.time() + 3 * LEASE_TTL_S
+        setattr(ledger, method, wrap_method(ledger, host.name))
+    initial_owners, ends_s = _owners(context), context.cluster.loop.time() + 3 * LEASE_TTL_S
     try:
-        # At the take-over itself, before the new owner has written anything.
+        # Wake up at the takeover, before the new owner has written anything.
         with suppress(TimeoutError):
             async with asyncio.timeout_at(ends_s):
-                while _owners(context) == owned:
+                while _owners(context) == initial_owners:
                     ledger_engine.taken.clear()
                     await ledger_engine.taken.wait()
                 await asyncio.sleep(linger_s)
     finally:
-        over = True
+        finished = True
         for ledger in ledgers:
             ledger.__dict__.pop(method, None)
-        for name in kept:
+        for name in delayed_hosts:
             network.unclog(name, "ledger")
             network.cuts.discard((name, "coordinator"))
             network.cuts.discard(("coordinator", name))
 
 
 def _owners(context: FaultContext) -> list[str]:
-    """Return the partitions' owners by the ledger."""
+    """Return the owner of each partition according to the ledger."""
     return [partition.head.owner for partition in context.cluster.engines.ledger._tables.partitions.values()]
 
 

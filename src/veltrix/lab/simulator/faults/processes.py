@@ -23,13 +23,13 @@ STEP_MS: Final = 4_000
 SLOW_STEP_S: Final = 0.002
 
 
-async def crash_once(context: FaultContext, fault: str, host: Host, away_s: float) -> None:
+async def crash_once(context: FaultContext, fault: str, host: Host, downtime_s: float) -> None:
     """Crash a host and start it again after a while."""
     if host.process is None:
         return
     context.say(fault, host.name)
     context.cluster.crash(host)
-    await asyncio.sleep(away_s)
+    await asyncio.sleep(downtime_s)
     context.cluster.ensure(host)
 
 
@@ -39,7 +39,6 @@ class Crash(Fault):
     name = "crash"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await crash_once(context, self.name, context.host(random), random.expovariate(1 / 1.5))
 
 
@@ -50,7 +49,6 @@ class Restart(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random)
         context.say(self.name, host.name)
         await context.cluster.restart(host)
@@ -63,7 +61,6 @@ class CrashLoop(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random)
         for _ in range(random.randint(2, 5)):
             await crash_once(context, self.name, host, 0.2 * random.random())
@@ -78,20 +75,21 @@ class PowerLoss(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         cluster = context.cluster
         server = cluster.engines.servers["log"]
         context.say(self.name, "log and others")
         server.down()
         cluster.engines.log.lose_tail()
-        lost = [host for host in cluster.hosts.values() if host.process is not None and random.random() < 0.4]
-        for host in lost:
+        crashed = [
+            host for host in cluster.hosts.values() if host.process is not None and random.random() < 0.4
+        ]
+        for host in crashed:
             cluster.crash(host)
         try:
             await context.last(random, 1.0)
         finally:
             server.back()
-            for host in lost:
+            for host in crashed:
                 cluster.ensure(host)
 
 
@@ -101,7 +99,6 @@ class Pause(Fault):
     name = "pause"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await _pause(context, self.name, context.host(random), random.expovariate(1 / LEASE_TTL_S))
 
 
@@ -111,7 +108,6 @@ class PausePastLease(Fault):
     name = "pause_past_lease"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random, "processing")
         await _pause(context, self.name, host, LEASE_TTL_S * (1.3 + 2 * random.random()))
 
@@ -134,7 +130,6 @@ class Slow(Fault):
     name = "slow"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random)
         if host.process is not None:
             context.say(self.name, host.name)
@@ -150,7 +145,6 @@ class RollingUpgrade(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         cluster = context.cluster
         context.say(self.name)
         hosts = list(cluster.hosts.values())
@@ -178,7 +172,6 @@ class ClockStep(Fault):
     name = "clock_step"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         host = context.host(random)
         host.clock.wall_ms += random.randint(-STEP_MS, STEP_MS)
         context.say(self.name, f"{host.name} {host.clock.wall_ms:+d} ms")
@@ -197,7 +190,6 @@ class ClockOffset(Fault):
     share = 0.3
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         context.say(self.name)
         for host in context.cluster.hosts.values():
             host.clock.wall_ms = random.choice([0, 1, 5, 50]) * random.randint(-STEP_MS, STEP_MS)

@@ -1,4 +1,4 @@
-"""What faults act on, and the unreliable mail server."""
+"""The base class of simulated faults, the context that they act on, and an unreliable mail server."""
 
 from __future__ import annotations
 
@@ -13,11 +13,14 @@ from veltrix.lab.simulator.cluster import Cluster, Host
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 LONG_S: Final = 3.5
-"""Longer than a lease, so that a pause or cut makes a process lose what it owns."""
+"""The default mean duration of a fault. It exceeds a lease, so that a process loses its partitions."""
 
 
 class FaultContext:
-    """The cluster under faults. `story` lists what happened, `reached` counts it by fault."""
+    """The cluster into which faults are injected.
+
+    `story` logs the injections, and `reached` counts them by fault name.
+    """
 
     def __init__(self, cluster: Cluster, mailbox: UnreliableMailbox) -> None:
         self.cluster = cluster
@@ -26,12 +29,12 @@ class FaultContext:
         self.story: list[str] = []
         self._calm: dict[tuple[int, str], Any] = {}
         self._levels: dict[tuple[int, str], list[Any]] = {}
-        self._kept: dict[int, Any] = {}  # or another one would come to have its id
+        self._kept: dict[int, Any] = {}  # keeps targets alive, so that their ids are not reused
 
-    def say(self, fault: str, whom: str = "") -> None:
+    def say(self, fault: str, details: str = "") -> None:
         """Record that a fault happens now."""
         self.reached[fault] += 1
-        self.story.append(f"{self.cluster.loop.time():9.3f}  {fault:<18} {whom}".rstrip())
+        self.story.append(f"{self.cluster.loop.time():9.3f}  {fault:<18} {details}".rstrip())
 
     def host(self, random: Random, kind: str = "") -> Host:
         """Return a random host, of this kind if one is given."""
@@ -82,8 +85,11 @@ class Fault:
 
 
 class UnreliableMailbox:
-    """A mail server that rejects messages for now or for good, throttles, or accepts a message without
-    answering. Its attributes are shares of the messages."""
+    """A mail server that rejects messages temporarily or permanently, throttles, or accepts a message without
+    responding.
+
+    `not_sent`, `refused`, `throttled` and `unknown` are the probabilities.
+    """
 
     def __init__(self, cluster: Cluster, random: Random) -> None:
         self._cluster = cluster
@@ -134,7 +140,7 @@ class UnreliableMailbox:
         return loop.time() > ends_s and not process.step_s and process.stood_s <= claimed_s
 
     async def forget(self, notices: list[str]) -> None:
-        """Do nothing: a mail server cannot forget."""
+        """Do nothing: sent mails cannot be erased."""
 
     async def close(self) -> None:
         """Do nothing."""

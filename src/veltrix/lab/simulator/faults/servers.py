@@ -1,4 +1,4 @@
-"""Faults of the engines and the mail server."""
+"""Simulated faults of the mail server and of the engines: the log, ledger and other backing services."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ class _Down(Fault):
     server: ClassVar[str]
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         server = context.cluster.engines.servers[self.server]
         if not server.up:
             return
@@ -40,24 +39,23 @@ class _LosesTail(Fault):
     server: ClassVar[str]
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         engines = context.cluster.engines
         engine: Any = getattr(engines, self.server)
         server = engines.servers[self.server]
         if not (server.up and server.replicated):
             return
         context.say(self.name)
-        mark, ours = engine.mark(), False
+        mark, causes_failover = engine.mark(), False
         try:
             with context.moved(server, replicated=False):
                 await context.last(random, 2.0)
-                ours = engines.servers[self.server].up  # else another fault has its primary already
-                if ours:
+                causes_failover = engines.servers[self.server].up  # another fault may have stopped it
+                if causes_failover:
                     server.down()
                     engine.lose_since(mark)
             await context.last(random, 0.5)
         finally:
-            if ours:
+            if causes_failover:
                 server.back()
             server.replicate()
 
@@ -119,7 +117,6 @@ class LogNoQuorum(Fault):
     name = "log_no_quorum"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         log = context.cluster.engines.log
         context.say(self.name)
         try:
@@ -135,7 +132,6 @@ class LogLeaderChange(Fault):
     name = "log_leader_change"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         context.say(self.name)
         context.cluster.engines.log.change_leader()
 
@@ -156,7 +152,6 @@ class LogAmbiguous(_ChangedBehaviour):
     name = "log_ambiguous"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.engines.log.behaviour, ambiguous=0.2)
 
 
@@ -166,7 +161,6 @@ class LogDuplicates(_ChangedBehaviour):
     name = "log_duplicates"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.engines.log.behaviour, duplicated=0.2)
 
 
@@ -176,7 +170,6 @@ class LogLag(_ChangedBehaviour):
     name = "log_lag"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         lag = random.randint(0, 5)
         await self.change(context, random, context.cluster.engines.log.behaviour, lag=lag, shown_late_s=0.2)
 
@@ -187,7 +180,6 @@ class LedgerResets(_ChangedBehaviour):
     name = "ledger_resets"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         behaviour = context.cluster.engines.ledger.behaviour
         await self.change(context, random, behaviour, reset_before=0.1, rolled_back=0.1, reset_after=0.1)
 
@@ -198,7 +190,6 @@ class LedgerConflicts(_ChangedBehaviour):
     name = "ledger_conflicts"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.engines.ledger.behaviour, serialization=0.3)
 
 
@@ -208,7 +199,6 @@ class LedgerExhausted(_ChangedBehaviour):
     name = "ledger_exhausted"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.engines.ledger.behaviour, exhausted=0.5)
 
 
@@ -218,7 +208,6 @@ class SlowCommits(_ChangedBehaviour):
     name = "slow_commits"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.engines.ledger.behaviour, slow=0.3)
 
 
@@ -228,7 +217,6 @@ class StaleReplica(_ChangedBehaviour):
     name = "stale_replica"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         behind_s = random.choice([0.1, 1.0, 5.0])
         await self.change(context, random, context.cluster.engines.ledger.behaviour, behind_s=behind_s)
 
@@ -239,7 +227,6 @@ class LateNotice(_ChangedBehaviour):
     name = "late_notice"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.elections.behaviour, late_s=1.0)
 
 
@@ -249,7 +236,6 @@ class CompactedWatch(_ChangedBehaviour):
     name = "compacted_watch"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.cluster.elections.behaviour, compacted=0.7)
 
 
@@ -259,29 +245,26 @@ class HandOver(Fault):
     name = "hand_over"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         resource = f"partition/{random.randrange(context.cluster.partitions)}"
         if context.cluster.elections.hand_over(resource):
             context.say(self.name, resource)
 
 
 class RelayLater(_ChangedBehaviour):
-    """The mail server rejects messages for now (4xx)."""
+    """The mail server rejects messages temporarily (4xx)."""
 
     name = "relay_4xx"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.mailbox, not_sent=0.4)
 
 
 class RelayRefuses(_ChangedBehaviour):
-    """The mail server rejects messages for good (5xx)."""
+    """The mail server rejects messages permanently (5xx)."""
 
     name = "relay_5xx"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.mailbox, refused=0.3)
 
 
@@ -291,7 +274,6 @@ class RelaySilent(_ChangedBehaviour):
     name = "relay_silent"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.mailbox, unknown=0.3)
 
 
@@ -301,7 +283,6 @@ class RelaySlow(_ChangedBehaviour):
     name = "relay_slow"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.mailbox, slow_s=random.choice([1.0, 100.0]))
 
 
@@ -311,7 +292,6 @@ class RelayThrottles(_ChangedBehaviour):
     name = "relay_throttles"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        """Inject the fault."""
         await self.change(context, random, context.mailbox, throttled=0.6)
 
 

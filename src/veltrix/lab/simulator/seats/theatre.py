@@ -1,4 +1,7 @@
-"""A simulated event with reserved seats, which are wished for, changed, transferred and blocked."""
+"""A simulated event with reserved seats, which are chosen, changed, transferred and blocked.
+
+In API bodies, `seat` is a ticket, `spot` a seat and `category` a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,12 @@ _HALL: Final = "[front]\nA-C: 1-4 _ 5-9\n[back]\nD-F: 1-8 9"
 _ROWS: Final = {"front": "ABC", "back": "DEF"}
 
 
-def _spot(random: Dice, category: str) -> str:
-    return f"/{random.choice(_ROWS[category])}/{1 + random.randrange(9)}"
+def _spot(random: Dice, ticket_type: str) -> str:
+    return f"/{random.choice(_ROWS[ticket_type])}/{1 + random.randrange(9)}"
 
 
 class Theatre:
-    """`headers` carry the organizer's key."""
+    """The event and its clients. `headers` carry the organizer's API key."""
 
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster
@@ -46,28 +49,31 @@ class Theatre:
         await ask("POST", f"{self._path}/open", None, self._headers)
 
     async def visit(self, random: Dice) -> None:
-        drawn, category = random.random(), random.choice(list(_ROWS))
+        roll, ticket_type = random.random(), random.choice(list(_ROWS))
         contact = {"name": "Thea", "email": f"theatre{next(self._numbers)}@example.org"}
-        if drawn < 0.35 or not self._orders:
-            party = [{"category": category}] * random.choice([1, 2, 2, 3, 5])
+        if roll < 0.35 or not self._orders:
+            party = [{"category": ticket_type}] * random.choice([1, 2, 2, 3, 5])
             if random.random() < 0.5:
-                party = [seat | {"spot": _spot(random, category)} for seat in party]
-            if made := await self._ask(
+                party = [ticket | {"spot": _spot(random, ticket_type)} for ticket in party]
+            if created := await self._ask(
                 random, f"{self._path}/registrations", {"contact": contact, "seats": party}
             ):
-                self._orders.append(made)
-        elif drawn < 0.4:
+                self._orders.append(created)
+        elif roll < 0.4:
             await self._ask(random, self._path, {"hall": _HALL + random.choice(["", "x"])}, "PATCH")
         else:
             order = random.choice(self._orders)
-            seats = order["registration"]["seats"]
-            ticket = {"seat": random.choice(seats)["number"]}
-            spots = [{"seat": seat["number"], "spot": _spot(random, seat["category"])} for seat in seats[:2]]
+            tickets = order["registration"]["seats"]
+            selection = {"seat": random.choice(tickets)["number"]}
+            new_seats = [
+                {"seat": ticket["number"], "spot": _spot(random, ticket["category"])}
+                for ticket in tickets[:2]
+            ]
             actions = {
-                "spots": {"seats": spots},
-                "move": ticket | {"category": category},
-                "transfer": ticket | {"contact": contact},
-                "cancel": random.choice([ticket, {}]),
+                "spots": {"seats": new_seats},
+                "move": selection | {"category": ticket_type},
+                "transfer": selection | {"contact": contact},
+                "cancel": random.choice([selection, {}]),
             }
             action = random.choice(list(actions))
             await self._ask(random, f"/v1/registrations/{order['link']}/{action}", actions[action])

@@ -27,19 +27,19 @@ def _event(random: Dice) -> dict[str, Any]:
         "categories": [{"key": "std"}, {"key": "tour", "addon_to": []}],
         "waitlist": random.choice([None, {"size": 3}, {"size": 1000, "mode": "skip"}]),
         "programme": [
-            {"time": time, "title": key, "slots": row | {"key": key, "categories": [category]}}
-            for key, (time, category) in _ROWS.items()
+            {"time": time, "title": key, "slots": row | {"key": key, "categories": [ticket_type]}}
+            for key, (time, ticket_type) in _ROWS.items()
         ],
     }
 
 
-def _choice(random: Dice, category: str) -> dict[str, Any]:
-    row = random.choice([key for key in _ROWS if _ROWS[key][1] == category])
-    return {"category": category, "slot": f"{row}/{1 + random.randrange(_SLOTS_EACH)}"}
+def _choice(random: Dice, ticket_type: str) -> dict[str, Any]:
+    row = random.choice([key for key in _ROWS if _ROWS[key][1] == ticket_type])
+    return {"category": ticket_type, "slot": f"{row}/{1 + random.randrange(_SLOTS_EACH)}"}
 
 
 class Museum:
-    """`headers` carry the organizer's key."""
+    """The event and its clients. `headers` carry the organizer's API key."""
 
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster
@@ -54,35 +54,39 @@ class Museum:
         await ask("POST", f"{self._path}/open", None, self._headers)
 
     async def visit(self, random: Dice) -> None:
-        drawn = random.random()
-        if drawn < 0.3 or not self._orders:
+        roll = random.random()
+        if roll < 0.3 or not self._orders:
             await self._order(random)
             return
         order = random.choice(self._orders)
-        path, seats = f"/v1/registrations/{order['link']}", order["registration"]["seats"]
-        seat = random.choice(seats)
-        if drawn < 0.65:
-            family = [other["number"] for other in seats if other["category"] == seat["category"] == "std"]
-            swap = {"seat": seat["number"], "together": family} | _choice(random, seat["category"])
+        path, tickets = f"/v1/registrations/{order['link']}", order["registration"]["seats"]
+        ticket = random.choice(tickets)
+        if roll < 0.65:
+            family = [
+                other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
+            ]
+            swap = {"seat": ticket["number"], "together": family} | _choice(random, ticket["category"])
             await self._ask(random, f"{path}/move", swap)
-        elif drawn < 0.85:
-            await self._ask(random, f"{path}/addons", {"seat": seats[0]["number"]} | _choice(random, "tour"))
-        elif drawn < 0.98:
-            await self._ask(random, f"{path}/cancel", {"seat": seat["number"]})
+        elif roll < 0.85:
+            await self._ask(
+                random, f"{path}/addons", {"seat": tickets[0]["number"]} | _choice(random, "tour")
+            )
+        elif roll < 0.98:
+            await self._ask(random, f"{path}/cancel", {"seat": ticket["number"]})
         else:
-            await self._ask(random, f"{self._path}/slots/cancel", {"slots": [seat["slot"]]}, self._headers)
+            await self._ask(random, f"{self._path}/slots/cancel", {"slots": [ticket["slot"]]}, self._headers)
 
     async def _order(self, random: Dice) -> None:
         entry = _choice(random, "std")
-        seats = [
+        tickets = [
             entry | {"timed_addons": [_choice(random, "tour") for _ in range(random.randrange(3))]}
             for _ in range(random.choice([1, 2, 3]))
         ]
         contact = {"name": "Vic", "email": f"visitor{next(self._numbers)}@example.org"}
-        if made := await self._ask(
-            random, f"{self._path}/registrations", {"contact": contact, "seats": seats}
+        if created := await self._ask(
+            random, f"{self._path}/registrations", {"contact": contact, "seats": tickets}
         ):
-            self._orders.append(made)
+            self._orders.append(created)
 
     async def _ask(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
         key = {"idempotency-key": f"museum-{next(self._numbers):024d}", "prefer": "wait=3"}
