@@ -7,7 +7,7 @@ import time
 
 
 class SystemClock:
-    """The time of day as the machine has it, so that a corrected clock counts at once."""
+    """The machine's wall clock. Corrections to it take effect immediately."""
 
     def now_ms(self) -> int:
         """Milliseconds since the epoch."""

@@ -1,1 +1,1 @@
-"""Files that answer questions: uploads, downloads, and their deletion."""
+"""Upload, download and deletion of files that are submitted as answers in a registration form."""

@@ -1,6 +1,6 @@
-"""Deletes the files that no registration has: abandoned, replaced and erased ones, and expired answers.
+"""Deletes uploaded files that no registration references: abandoned, replaced, erased or expired ones.
 
-This only frees the space. An erased file is unreadable at once, because its key was in the person's data.
+This only frees space. An erased file is unreadable immediately, because its key was in the person's data.
 """
 
 from __future__ import annotations
@@ -25,14 +25,15 @@ class AnswerFileCleanup:
         self.work = DueWork(WorkKind.ANSWER_FILE, files.records, self._review, retries)
 
     async def _review(self, record: Record[AnswerFile]) -> Record[AnswerFile] | None:
+        """Delete the file if it is unreferenced and past its retention; otherwise schedule the next check."""
         file, now_ms = record.value, self._ports.clock.now_ms()
-        kept_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
+        retention_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
         await self._ports.queries.barrier()
         registrations = list(file.registrations)
         for command in file.commands:
             decided = await self._ports.queries.decision(command)
             if decided is None:
-                kept_ms = limits.UNDECIDED_UPLOAD_KEPT_MS
+                retention_ms = limits.UNDECIDED_UPLOAD_KEPT_MS
             elif decided[0].outcome is Outcome.ACCEPTED:
                 registrations.append(decided[0].subject)
         for registration in registrations:
@@ -40,7 +41,7 @@ class AnswerFileCleanup:
                 await self._files.count_as_used(record)
                 used = replace(file, was_used=True, wanted_ms=now_ms)
                 return await self._files.records.change(record, used, due_ms=now_ms + limits.DAY_MS)
-        if file.wanted_ms + kept_ms <= now_ms:
+        if file.wanted_ms + retention_ms <= now_ms:
             await self._files.delete(record)
             return None
         pause_ms = min(max(now_ms - file.wanted_ms, limits.ANSWER_FILE_REVIEW_MS), limits.DAY_MS)

@@ -1,4 +1,7 @@
-"""Gives files to those who may read the answers, only ever as downloads, and lists the missing ones."""
+"""Endpoints that download the files uploaded as form answers, and list the missing ones.
+
+The field `seat` holds a ticket's number.
+"""
 
 from __future__ import annotations
 
@@ -142,7 +145,7 @@ async def active_files(
 
 
 def download_headers(name: str) -> Headers:
-    """RFC 6266. A browser must never show a stranger's file on our origin."""
+    """Return headers that force a download (RFC 6266), so that no upload is rendered on our origin."""
     return [
         (b"content-disposition", f"attachment; filename*=UTF-8''{quote(name)}".encode()),
         (b"x-content-type-options", b"nosniff"),

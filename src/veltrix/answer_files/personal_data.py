@@ -24,22 +24,30 @@ class AnswerFileData(PersonalDataStore):
         """Add the files of exactly those answers that the export shows."""
         forms = {presence.entry.event.id: presence.entry.event.spec.form for presence in subject.presences}
         answers: list[object] = []
-        for kept in (kept for kept in export.events if kept.event in forms):
-            answer_sets = [seat.answers for seat in kept.seats]
-            for order in kept.registrations:
+        for event_data in (event_data for event_data in export.events if event_data.event in forms):
+            answer_sets = [ticket.answers for ticket in event_data.seats]
+            for order in event_data.registrations:
                 answer_sets += [order.answers or {}, *(ticket.answers or {} for ticket in order.seats)]
-            answers += [given.get(key) for given in answer_sets for key in forms[kept.event].file_keys]
+            answers += [
+                answer_set.get(key) for answer_set in answer_sets for key in forms[event_data.event].file_keys
+            ]
         stored = {shown_answer(answer): answer for answer in (await self._files_of(subject)).values()}
-        room_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES
+        remaining_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES
         for answer in dict.fromkeys(map(str, filter(file_name, answers))):
             content = (
-                await self._files.read(subject.organizer, stored.get(answer, "")) if room_bytes > 0 else None
+                await self._files.read(subject.organizer, stored.get(answer, ""))
+                if remaining_bytes > 0
+                else None
             )
-            room_bytes -= len(content or b"")
+            remaining_bytes -= len(content or b"")
             export.files.append(KeptFile(answer, content))
 
     async def erase(self, subject: DataSubject) -> None:
-        """The files' keys end with the person's. Other people's files in the same orders pass the review."""
+        """Schedule a cleanup check for all files of the person's orders.
+
+        The person's files become unreadable when their key is destroyed. The check keeps other people's
+        files.
+        """
         for file in sorted(await self._files_of(subject)):
             await self._files.review_soon(subject.organizer, file)
 

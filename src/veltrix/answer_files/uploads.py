@@ -1,4 +1,4 @@
-"""Receives files before the order or the change that attaches them."""
+"""Accepts uploads for file questions. A later order or change refers to the file by its token."""
 
 from __future__ import annotations
 
@@ -74,8 +74,10 @@ class AnswerUploads:
     async def save(
         self, request: HttpRequest, event: Event, seed: bytes, name: str, content: bytes
     ) -> str | None:
-        """Store a file and return its token, which is the same for the same secret `seed`. None for an
-        unsuitable file. Raises `Problem`."""
+        """Store a file and return its token, or None if the file is not acceptable.
+
+        Repeating an upload with the same secret `seed` gives the same token. Raises `Problem`.
+        """
         if not event.spec.form.file_keys or event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
             raise Problem("no_uploads")
         if (

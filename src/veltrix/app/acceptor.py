@@ -1,7 +1,7 @@
-"""Accepts all waiting connections in each step of the event loop.
+"""Accepts all pending connections in each iteration of the event loop.
 
-uvloop takes only one. Under load a step is long, so the operating system's queue would overflow, and the
-clients that it drops get no answer.
+uvloop accepts only one per iteration. Under load iterations are long, so the listen backlog would overflow
+and clients would get no response.
 """
 
 from __future__ import annotations
@@ -15,8 +15,11 @@ _AFTER_ERROR_S: Final = 0.1
 
 
 class Acceptor:
-    """Accepts until it is closed. `room` tells how many more connections the process may have. Beyond that it
-    takes one in each step, which is then refused or replaces an idle one."""
+    """Accepts connections on a listening socket until it is closed.
+
+    `room` returns how many more connections are allowed. At the limit, one connection is accepted per
+    iteration, and is then refused or replaces an idle one.
+    """
 
     def __init__(
         self,
@@ -38,7 +41,7 @@ class Acceptor:
         self._watch()
 
     def close(self) -> None:
-        """Accept no more. The listener stays open."""
+        """Stop accepting connections, but leave the listener open."""
         if self._retry is not None:
             self._retry.cancel()
         self._loop.remove_reader(self._listener.fileno())

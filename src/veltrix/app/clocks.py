@@ -1,7 +1,7 @@
-"""The time of day that processes use, and how a wrong clock is noticed.
+"""Provides the wall clock time, and detects wrong clocks.
 
-A process uses its machine's clock. In a cluster, each process compares it with the ledger's and tells the
-others the difference through etcd. If most clocks agree on another time, it uses that.
+A process normally uses its machine's clock. In a cluster, each process measures its offset from the ledger's
+clock (PostgreSQL) and shares it through etcd. A process that disagrees with the majority uses their time.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from veltrix.ports.system import Clock
 _log = get_logger("clock")
 _JUMP_S: Final = 2.0
 _APART_S: Final = limits.STAMP_AHEAD_MS // 1000
-"""Clocks that differ by no more than this agree: log time allows for it too."""
+"""The largest difference at which two clocks count as agreeing. Log time has the same tolerance."""
 _SLOW_S: Final = 1.0
 _REMEDY: Final = "let NTP (chrony) keep it right"
 _STEADY: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # it also runs while suspended
@@ -42,7 +42,7 @@ class JumpWatch:
     _last: tuple[float, float] | None = None  # when, by the monotonic clock, and by how many seconds
 
     async def run(self, interval_s: float = limits.CLOCK_CHECK_S) -> None:
-        """Look every few seconds until cancelled."""
+        """Check the clock every `interval_s` until cancelled."""
         before_s = _offset_s()
         while True:
             await asyncio.sleep(interval_s)
@@ -54,7 +54,7 @@ class JumpWatch:
             before_s = now_s
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """That it was set within the last hour."""
+        """Report a clock jump within the last hour."""
         if self._last is None or time.monotonic() - self._last[0] > limits.CLOCK_TOLD_S:
             return
         ago_min, by_s = (time.monotonic() - self._last[0]) / 60, self._last[1]
@@ -63,10 +63,10 @@ class JumpWatch:
 
 
 class ClusterClock(SystemClock):
-    """The time that most clocks of the cluster agree on.
+    """A clock that is corrected to the majority time of the cluster.
 
-    `ahead_s` is how far this machine's clock is ahead of it, and `ledger_ahead_s` the ledger's; 0 for small
-    differences.
+    `ahead_s` and `ledger_ahead_s` are how far the clocks of this machine and of the ledger are ahead of the
+    majority. Small differences count as 0.
     """
 
     ahead_s: int = 0
@@ -77,26 +77,31 @@ class ClusterClock(SystemClock):
         return time.time_ns() // 1_000_000 - self.ahead_s * 1000
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """Which clock is wrong."""
+        """Report whether the clock of this machine or of PostgreSQL differs from the majority."""
         for name, ahead_s in (("this machine", self.ahead_s), ("PostgreSQL", self.ledger_ahead_s)):
             if ahead_s:
-                apart = f"{abs(ahead_s):,} s {'ahead of' if ahead_s > 0 else 'behind'} most others"
-                yield Diagnosis("clock", f"the clock of {name} is {apart}, whose time is used", _REMEDY)
+                difference = f"{abs(ahead_s):,} s {'ahead of' if ahead_s > 0 else 'behind'} most others"
+                yield Diagnosis("clock", f"the clock of {name} is {difference}, whose time is used", _REMEDY)
 
 
 def agreed(clocks: Sequence[int]) -> int:
-    """The time that most of these clocks have, all in seconds ahead of the ledger's. That is one of them too,
-    and decides a tie."""
+    """Return the offset that most clocks agree on, in seconds ahead of the ledger's clock.
+
+    The ledger's clock also votes, and breaks ties.
+    """
     votes = [0, *clocks]
-    return max(votes, key=lambda at: (sum(abs(each - at) <= _APART_S for each in votes), at == 0))
+    return max(
+        votes,
+        key=lambda candidate: (sum(abs(vote - candidate) <= _APART_S for vote in votes), candidate == 0),
+    )
 
 
 @dataclass(slots=True)
 class ClockComparison:
     """Compares the clocks of the cluster and corrects `clock`.
 
-    `ledger_ms` asks for the ledger's time. `tell` tells the other processes how many seconds this one's clock
-    is ahead of the ledger's, and returns what they told.
+    `ledger_ms` fetches the ledger's time. `tell` publishes this process's offset from it in seconds, and
+    returns the offsets of the other processes.
     """
 
     clock: ClusterClock
@@ -116,16 +121,16 @@ class ClockComparison:
             await asyncio.sleep(limits.CLOCK_CHECK_S)
 
     async def compare(self) -> None:
-        """Compare once. An answer that took long says too little and is skipped."""
-        asked_s, began_s = time.time_ns() / 1e9, time.monotonic()
-        theirs_ms = await self.ledger_ms()
-        took_s = time.monotonic() - began_s
-        if took_s > _SLOW_S:
+        """Compare the clocks once. A slow round trip is too imprecise, and is ignored."""
+        sent_s, began_s = time.time_ns() / 1e9, time.monotonic()
+        ledger_ms = await self.ledger_ms()
+        round_trip_s = time.monotonic() - began_s
+        if round_trip_s > _SLOW_S:
             return
-        ahead_s = round(asked_s + took_s / 2 - theirs_ms / 1000)
-        right_s = agreed([ahead_s, *self.tell(ahead_s)])
-        self.metrics.clock_ahead(ahead_s - right_s)
-        self._follow(_unless_small(ahead_s - right_s), _unless_small(-right_s))
+        ahead_s = round(sent_s + round_trip_s / 2 - ledger_ms / 1000)
+        majority_s = agreed([ahead_s, *self.tell(ahead_s)])
+        self.metrics.clock_ahead(ahead_s - majority_s)
+        self._follow(_unless_small(ahead_s - majority_s), _unless_small(-majority_s))
 
     def _follow(self, ahead_s: int, ledger_ahead_s: int) -> None:
         clock = self.clock
@@ -142,7 +147,7 @@ class ClockComparison:
 
 @dataclass(slots=True)
 class TimedLog:
-    """A log that compares its clock with `clock` at each append: in Kafka that of the partition's leader."""
+    """A log wrapper that compares each append time (the Kafka partition leader's clock) with `clock`."""
 
     log: Log
     clock: Clock
@@ -150,16 +155,14 @@ class TimedLog:
 
     @property
     def identity(self) -> LogIdentity:
-        """Which log this is."""
         return self.log.identity
 
     async def append(self, partition: int, record: Record) -> Appended:
-        """Append one record."""
-        asked_ms = self.clock.now_ms()
+        sent_ms = self.clock.now_ms()
         appended = await self.log.append(partition, record)
         at_ms = appended.append_ms
-        # It was appended between question and answer.
-        nearest_ms = min(max(at_ms, asked_ms), self.clock.now_ms())
+        # A correct append time lies between the request and the response.
+        nearest_ms = min(max(at_ms, sent_ms), self.clock.now_ms())
         ahead_s = _unless_small((at_ms - nearest_ms) // 1000)
         if ahead_s and partition not in self._wrong:
             _log.error("clock_wrong", clock=f"Kafka's leader of partition {partition}", ahead_s=ahead_s)
@@ -170,24 +173,23 @@ class TimedLog:
         return appended
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Read records."""
         return await self.log.read(partition, offset, max_records, wait_s)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """The first and the next offset."""
         return await self.log.bounds(partition)
 
     async def close(self) -> None:
-        """Close the log."""
         await self.log.close()
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """The partitions whose leader has a wrong clock."""
+        """Report the partitions whose leader has a wrong clock."""
         if self._wrong:
-            said = f"{partitions_of(sorted(self._wrong))}: the clock of the Kafka broker that leads is wrong"
-            most_s = max(self._wrong.values(), key=abs)
-            apart = f"{abs(most_s):,} s {'ahead' if most_s > 0 else 'behind'}"
-            yield Diagnosis("clock", f"{said}: {apart}", _REMEDY)
+            message = (
+                f"{partitions_of(sorted(self._wrong))}: the clock of the Kafka broker that leads is wrong"
+            )
+            worst_s = max(self._wrong.values(), key=abs)
+            difference = f"{abs(worst_s):,} s {'ahead' if worst_s > 0 else 'behind'}"
+            yield Diagnosis("clock", f"{message}: {difference}", _REMEDY)
 
 
 def _unless_small(seconds: int) -> int:

@@ -1,4 +1,4 @@
-"""Runs one service of a cluster as a process, on Kafka, PostgreSQL and etcd."""
+"""Runs one service of a cluster as a process, on Kafka, PostgreSQL and etcd (the "engines")."""
 
 from __future__ import annotations
 
@@ -98,8 +98,11 @@ class _Service(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Process:
-    """A service and what runs with it. `app` answers HTTP after the start, `background` holds its background
-    tasks, `apply` takes over changed cluster settings, and `diagnose` says what is wrong."""
+    """A service and its supporting parts.
+
+    `app` serves HTTP after startup, `background` lists background tasks, `apply` applies changed cluster
+    settings, and `diagnose` lists current problems.
+    """
 
     service: _Service
     member: str
@@ -130,36 +133,38 @@ class _TickerService:
         return self.task is not None and not self.task.done()
 
 
-async def _reply_slot(to: EngineSetup, coordinator: EtcdCoordinator) -> SlotReplies:
-    replies = SlotReplies(to.settings, coordinator, to.config.kafka.reply_partitions)
-    to.stack.push_async_callback(replies.close)
-    await to.startup_wait.get("a reply partition", lambda: replies.open(to.config.operations.start_wait_s))
+async def _reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> SlotReplies:
+    replies = SlotReplies(setup.settings, coordinator, setup.config.kafka.reply_partitions)
+    setup.stack.push_async_callback(replies.close)
+    await setup.startup_wait.get(
+        "a reply partition", lambda: replies.open(setup.config.operations.start_wait_s)
+    )
     return replies
 
 
-async def _registration(to: EngineSetup, port: int, connections: Connections) -> _Process:
-    signer = shared_signer(to.config)
-    etcd = await to.etcd()
-    coordinator = await to.coordinator(etcd)
-    log, kafka = await to.log()
-    feed = await to.feed(listen=True)
-    replies = await _reply_slot(to, coordinator)
-    postgres, vault = await to.postgres(), await to.postgres(vault=True)
-    ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
-    tables = PostgresTables(postgres)
+async def _registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
+    config, metrics, stack = setup.config, setup.metrics, setup.stack
+    signer = shared_signer(config)
+    coordinator = await setup.coordinator(await setup.etcd())
+    log, kafka = await setup.log()
+    feed = await setup.feed(listen=True)
+    replies = await _reply_slot(setup, coordinator)
+    postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
+    ledger, keys, tables = PostgresLedger(postgres), PostgresVault(vault), PostgresTables(postgres)
     await refuse_remembered(ledger, keys, log.identity.partitions)
     log_check = LogCheck(log, ledger, feed, kafka)
     await log_check.check()
-    answers = EngineChecks({"ledger": postgres.check, "log": kafka.check, "etcd": coordinator.check})
+    engines = EngineChecks({"ledger": postgres.check, "log": kafka.check, "etcd": coordinator.check})
 
     def diagnose() -> list[Diagnosis]:
-        return [*answers.diagnose(), *to.diagnose_clocks(), *connections.diagnose(), *alerts.monitor.found()]
+        problems = [*engines.diagnose(), *setup.diagnose_clocks(), *connections.diagnose()]
+        return problems + alerts.monitor.found()
 
     def settings(config: Config) -> Settings:
         return registration_settings(
             config,
             port,
-            to.metrics,
+            metrics,
             log_check.halted,
             log_problem=lambda: log_check.shortage,
             diagnose=diagnose,
@@ -178,36 +183,36 @@ async def _registration(to: EngineSetup, port: int, connections: Connections) ->
         members=SqlMembers(tables),
         notification_settings=SqlNotificationSettings(tables),
         deliveries=PostgresNotices(postgres),
-        people=people_search(to.config, to.stack),
-        clock=to.clock,
-        entropy=to.entropy,
+        people=people_search(config, stack),
+        clock=setup.clock,
+        entropy=setup.entropy,
         signer=signer,
     )
-    service = registration_of(to.config, port, ports, settings(to.config), to.metrics, to.tracer, to.stack)
-    backups = backup_checks(to.config, tables, PostgresTables(vault))
-    alerts = operator_alerts(to.config, ports, to.metrics, service.diagnose, to.stack, backups)
-    watch_registration(to.metrics, service)
-    watch_engines(to.metrics, answers, coordinator)
+    service = registration_of(config, port, ports, settings(config), metrics, setup.tracer, stack)
+    backups = backup_checks(config, tables, PostgresTables(vault))
+    alerts = operator_alerts(config, ports, metrics, service.diagnose, stack, backups)
+    watch_registration(metrics, service)
+    watch_engines(metrics, engines, coordinator)
 
     def apply(config: Config) -> None:
         apply_logging(config)
         service.reconfigure(settings(config))
 
-    app = open_to(service.app, to.config.http.allowed_origins)
-    background = [log_check.run, answers.run, to.compares_clocks(ledger, coordinator.tell_clock)]
+    app = open_to(service.app, config.http.allowed_origins)
+    background = [log_check.run, engines.run, setup.compares_clocks(ledger, coordinator.tell_clock)]
     background += [alerts.monitor.run, partial(alerts.run_when_elected, coordinator)]
     return _Process(service, coordinator.member, {}, app, background, apply)
 
 
-async def _processing(to: EngineSetup) -> _Process:
-    etcd = await to.etcd()
-    log, kafka = await to.log()
-    feed = await to.feed(listen=False)
-    replies = await to.startup_wait.get("Kafka", lambda: KafkaReplies.open(to.settings, slot=None))
-    to.stack.push_async_callback(replies.close)
-    postgres, vault = await to.postgres(), await to.postgres(vault=True)
-    coordinator = await to.coordinator(etcd)  # last: members are assigned partitions at once
-    ledger = PostgresLedger(postgres, clock=to.clock)
+async def _processing(setup: EngineSetup) -> _Process:
+    etcd = await setup.etcd()
+    log, kafka = await setup.log()
+    feed = await setup.feed(listen=False)
+    replies = await setup.startup_wait.get("Kafka", lambda: KafkaReplies.open(setup.settings, slot=None))
+    setup.stack.push_async_callback(replies.close)
+    postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
+    coordinator = await setup.coordinator(etcd)  # last: members are assigned partitions at once
+    ledger = PostgresLedger(postgres, clock=setup.clock)
     service = ProcessingService(
         log,
         ledger,
@@ -215,20 +220,22 @@ async def _processing(to: EngineSetup) -> _Process:
         replies,
         PostgresVault(vault),
         coordinator,
-        to.clock,
-        to.metrics,
-        to.config.processing.batch_max,
-        to.config.processing.tick_interval_s,
+        setup.clock,
+        setup.metrics,
+        setup.config.processing.batch_max,
+        setup.config.processing.tick_interval_s,
         ticks=False,
-        tracer=to.tracer,
+        tracer=setup.tracer,
     )
-    watch_bounds(to.metrics, service.bounded())
+    watch_bounds(setup.metrics, service.bounded())
     checks = {
         "campaigning": lambda: service.campaigning,
         "partitions_sound": lambda: not service.failed and not service.stuck,
     }
-    process = _with_engines(to.metrics, service, coordinator, kafka.check, postgres, checks, service.diagnose)
-    background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
+    process = _with_engines(
+        setup.metrics, service, coordinator, kafka.check, postgres, checks, service.diagnose
+    )
+    background = [*process.background, setup.compares_clocks(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
@@ -237,26 +244,28 @@ async def _processing(to: EngineSetup) -> _Process:
     return replace(process, background=background, apply=apply)
 
 
-async def _ticker(to: EngineSetup) -> _Process:
-    etcd = await to.etcd()
-    log, kafka = await to.log()
-    postgres, vault = await to.postgres(), await to.postgres(vault=True)
-    coordinator = await to.coordinator(etcd)
-    ledger = PostgresLedger(postgres, clock=to.clock)
+async def _ticker(setup: EngineSetup) -> _Process:
+    etcd = await setup.etcd()
+    log, kafka = await setup.log()
+    postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
+    coordinator = await setup.coordinator(etcd)
+    ledger = PostgresLedger(postgres, clock=setup.clock)
     ticker = Ticker(
         log,
         ledger,
         PostgresVault(vault),
         coordinator,
-        to.clock,
-        to.metrics,
-        to.config.processing.tick_interval_s,
-        rules_version=to.config.processing.rules_version,
+        setup.clock,
+        setup.metrics,
+        setup.config.processing.tick_interval_s,
+        rules_version=setup.config.processing.rules_version,
     )
     service = _TickerService(ticker)
     checks = {"campaigning": service.ticks}
-    process = _with_engines(to.metrics, service, coordinator, kafka.check, postgres, checks, ticker.diagnose)
-    background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
+    process = _with_engines(
+        setup.metrics, service, coordinator, kafka.check, postgres, checks, ticker.diagnose
+    )
+    background = [*process.background, setup.compares_clocks(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
@@ -266,92 +275,94 @@ async def _ticker(to: EngineSetup) -> _Process:
     return replace(process, background=background, apply=apply)
 
 
-async def _notification(to: EngineSetup) -> _Process:
-    signer = shared_signer(to.config)
-    feed = await to.feed(listen=True)
-    postgres, vault = await to.postgres(), await to.postgres(vault=True)
+async def _notification(setup: EngineSetup) -> _Process:
+    signer = shared_signer(setup.config)
+    feed = await setup.feed(listen=True)
+    postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
-    await refuse_remembered(ledger, keys, to.config.log.partitions)
-    channel, notices = channel_of(to.config), PostgresNotices(postgres, lambda: to.clock.ledger_ahead_s)
-    to.stack.push_async_callback(channel.close)
+    await refuse_remembered(ledger, keys, setup.config.log.partitions)
+    channel, notices = channel_of(setup.config), PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s)
+    setup.stack.push_async_callback(channel.close)
     documents = SqlDocuments(PostgresTables(postgres))
-    brandings = BrandingStore(documents, signer, to.entropy, to.clock)
-    attachments = InvoiceAttachments(keys, documents, brandings, signer, to.entropy, Processes(1))
-    to.stack.push_async_callback(attachments.close)
-    accounts = MailAccountStore(documents, signer, to.entropy, to.clock)
-    await announce_transport(notices, notices, to.config.notification.channel)
+    brandings = BrandingStore(documents, signer, setup.entropy, setup.clock)
+    attachments = InvoiceAttachments(keys, documents, brandings, signer, setup.entropy, Processes(1))
+    setup.stack.push_async_callback(attachments.close)
+    accounts = MailAccountStore(documents, signer, setup.entropy, setup.clock)
+    await announce_transport(notices, notices, setup.config.notification.channel)
     service = NotificationService(
         notices=notices,
         queries=ledger,
         feed=feed,
         vault=keys,
         mail=[channel],
-        clock=to.clock,
-        entropy=to.entropy,
-        settings=notification_config(to.config, None, signer),
+        clock=setup.clock,
+        entropy=setup.entropy,
+        settings=notification_config(setup.config, None, signer),
         stores=notification_stores_of(
-            to.config, SqlNotificationSettings(PostgresTables(postgres)), notices, accounts, to.stack
+            setup.config, SqlNotificationSettings(PostgresTables(postgres)), notices, accounts, setup.stack
         ),
         brandings=brandings,
         attachments=attachments,
-        withheld=WithheldMailStore(documents, signer, to.entropy),
-        metrics=to.metrics,
-        tracer=to.tracer,
+        withheld=WithheldMailStore(documents, signer, setup.entropy),
+        metrics=setup.metrics,
+        tracer=setup.tracer,
     )
-    answers = EngineChecks({"ledger": postgres.check})
-    watch_engines(to.metrics, answers, None)
-    watch_bounds(to.metrics, service.bounded())
+    engine_checks = EngineChecks({"ledger": postgres.check})
+    watch_engines(setup.metrics, engine_checks, None)
+    watch_bounds(setup.metrics, service.bounded())
     checker = Checker(
-        PostgresSamples(postgres), ledger, notices, to.clock, to.metrics, to.config.log.partitions
+        PostgresSamples(postgres), ledger, notices, setup.clock, setup.metrics, setup.config.log.partitions
     )
 
-    coordinators: list[EtcdCoordinator] = []  # none until etcd answers, which mails do not wait for
+    coordinators: list[EtcdCoordinator] = []  # empty until etcd responds; mail does not need it
 
     async def check() -> None:
-        coordinators.append(await to.coordinator_when_there(RESOURCE))
+        coordinators.append(await setup.coordinator_when_there(RESOURCE))
         await checker.run(coordinators[0])
 
     def tell_clock(ahead_s: int) -> list[int]:
         return coordinators[0].tell_clock(ahead_s) if coordinators else []
 
-    checks = {"running": lambda: service.ready, "ledger_answers": lambda: answers.answers["ledger"]}
-    background = [answers.run, check, to.compares_clocks(ledger, tell_clock)]
-    return _Process(service, postgres.session, checks, background=background, diagnose=answers.diagnose)
+    checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}
+    background = [engine_checks.run, check, setup.compares_clocks(ledger, tell_clock)]
+    return _Process(service, postgres.session, checks, background=background, diagnose=engine_checks.diagnose)
 
 
 def _with_engines(
     metrics: Metrics,
     service: _Service,
     coordinator: EtcdCoordinator,
-    log_answers: Probe,
+    log_probe: Probe,
     postgres: Postgres,
     checks: dict[str, Callable[[], bool]],
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple,
 ) -> _Process:
-    """A process that is ready while its engines answer and it holds its lease."""
-    answers = EngineChecks({"ledger": postgres.check, "log": log_answers, "etcd": coordinator.check})
+    """Build a process that is ready while its engines respond and it holds its lease."""
+    engine_checks = EngineChecks({"ledger": postgres.check, "log": log_probe, "etcd": coordinator.check})
     checks = checks | {
-        "ledger_answers": lambda: answers.answers["ledger"],
-        "log_answers": lambda: answers.answers["log"],
+        "ledger_answers": lambda: engine_checks.answers["ledger"],
+        "log_answers": lambda: engine_checks.answers["log"],
         "lease_held": lambda: not coordinator.unsure,
     }
-    watch_engines(metrics, answers, coordinator)
+    watch_engines(metrics, engine_checks, coordinator)
 
     def all_problems() -> Iterator[Diagnosis]:
-        yield from answers.diagnose()
+        yield from engine_checks.diagnose()
         yield from diagnose()
 
-    return _Process(service, coordinator.member, checks, background=[answers.run], diagnose=all_problems)
+    return _Process(
+        service, coordinator.member, checks, background=[engine_checks.run], diagnose=all_problems
+    )
 
 
-async def _opened(to: EngineSetup, port: int, connections: Connections) -> _Process:
-    if to.kind is Kind.REGISTRATION:
-        return await _registration(to, port, connections)
-    if to.kind is Kind.PROCESSING:
-        return await _processing(to)
-    if to.kind is Kind.NOTIFICATION:
-        return await _notification(to)
-    return await _ticker(to)
+async def _opened(setup: EngineSetup, port: int, connections: Connections) -> _Process:
+    if setup.kind is Kind.REGISTRATION:
+        return await _registration(setup, port, connections)
+    if setup.kind is Kind.PROCESSING:
+        return await _processing(setup)
+    if setup.kind is Kind.NOTIFICATION:
+        return await _notification(setup)
+    return await _ticker(setup)
 
 
 async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | None = None) -> None:
@@ -383,18 +394,18 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             served(operations, [listener], backlog, metrics, connections) as serving,
             AsyncExitStack() as stack,
         ):
-            to = EngineSetup(kind, config, metrics, clock, stack)
-            operations.enter(Status(State.STARTING, diagnose=to.startup_wait.diagnose))
-            process = await _opened(to, port, connections)
+            setup = EngineSetup(kind, config, metrics, clock, stack)
+            operations.enter(Status(State.STARTING, diagnose=setup.startup_wait.diagnose))
+            process = await _opened(setup, port, connections)
             await stack.enter_async_context(
                 following_settings(
-                    await to.cluster_settings(), config, process.apply, metrics.settings_applied
+                    await setup.cluster_settings(), config, process.apply, metrics.settings_applied
                 )
             )
-            operations.enter(_status(State.STARTING, process, to))
+            operations.enter(_status(State.STARTING, process, setup))
             await process.service.start()
-            background = [asyncio.ensure_future(run()) for run in (*process.background, to.jumps.run)]
-            operations.enter(_status(State.RUNNING, process, to))
+            background = [asyncio.ensure_future(run()) for run in (*process.background, setup.jumps.run)]
+            operations.enter(_status(State.RUNNING, process, setup))
             try:
                 if ready is not None:
                     ready(_running(kind, config, process, section.host, port))
@@ -402,26 +413,26 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             except asyncio.CancelledError:
                 uncancel()
             finally:
-                operations.enter(_status(State.STOPPING, process, to))
+                operations.enter(_status(State.STOPPING, process, setup))
                 await process.service.stop()
                 for task in background:
                     task.cancel()
                 await asyncio.gather(*background, return_exceptions=True)
 
 
-def _status(state: State, process: _Process, to: EngineSetup) -> Status:
+def _status(state: State, process: _Process, setup: EngineSetup) -> Status:
     """The status of a process that is connected to its engines."""
     api = None if state is State.STARTING else process.app
-    return Status(state, process.checks, lambda: [*process.diagnose(), *to.diagnose_clocks()], api)
+    return Status(state, process.checks, lambda: [*process.diagnose(), *setup.diagnose_clocks()], api)
 
 
 def _running(kind: Kind, config: Config, process: _Process, host: str, port: int) -> Running:
-    shown = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104 - compares only
-    watch = f"http://[{shown}]:{port}" if ":" in shown else f"http://{shown}:{port}"
+    local_host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104 - compares only
+    operations_url = f"http://[{local_host}]:{port}" if ":" in local_host else f"http://{local_host}:{port}"
     return Running(
         kind,
         process.member,
-        watch,
+        operations_url,
         config.http.url(port) if kind is Kind.REGISTRATION else "",
         {
             "kafka": ", ".join(config.kafka.bootstrap_servers),

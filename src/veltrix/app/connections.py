@@ -21,8 +21,8 @@ from veltrix.web.rate_limits import client_network, is_in_networks
 _log = get_logger("http")
 
 _LOOKED_AT_ONCE: Final = 1_000
-_CLOSED_SHARE: Final = 0.05  # at once, because looking at all of them takes time
-# Where every connection is in use, nobody looks for an idle one again so soon.
+_CLOSED_SHARE: Final = 0.05  # share closed in one go, because scanning all connections is slow
+# How long to skip the search for idle connections after it has found none.
 _ALL_IN_USE_S: Final = 0.1
 _REFUSED_S: Final = 5.0
 _EXPLAINED: Final = {
@@ -45,7 +45,7 @@ REFUSED: Final = "refused"
 
 @dataclass(frozen=True, slots=True)
 class ConnectionLimits:
-    """The limits of a server. `trusted` networks may have any number of connections."""
+    """A server's connection limits. `most` is the total; `trusted` networks are exempt from `per_address`."""
 
     most: int
     per_address: int
@@ -64,14 +64,14 @@ class ConnectionLimits:
         trusted: Iterable[str] = (),
         headers_s: float = limits.HEADERS_TIMEOUT_S,
     ) -> ConnectionLimits:
-        """The limits where a process may have this many open files (None: any number)."""
-        most = connections_of(files)
-        fair = max(1, int(most * limits.CONNECTIONS_SHARE_ONE_ADDRESS))
-        return cls(most, per_address or fair, tuple(trusted), headers_s)
+        """Derive the limits from the open-file limit `files`, where None means unlimited."""
+        total = connections_of(files)
+        default_per_address = max(1, int(total * limits.CONNECTIONS_SHARE_ONE_ADDRESS))
+        return cls(total, per_address or default_per_address, tuple(trusted), headers_s)
 
 
 def connections_of(files: int | None) -> int:
-    """The connections that a process may accept. The other files are for databases, mails and webhooks."""
+    """Return the connection limit, reserving some descriptors for databases, mail and webhooks."""
     if files is None:
         return limits.CONNECTIONS_MAX
     reserved = min(files // 2, limits.FILES_OF_PROCESS + int(files * limits.FILES_RESERVED_SHARE))
@@ -79,24 +79,21 @@ def connections_of(files: int | None) -> int:
 
 
 class Connection(HttpProtocol):
-    """A connection that `Connections` watches. Its requests cost nothing extra: `Connections` looks at it
-    every two seconds."""
+    """A connection that `Connections` polls every two seconds, so that requests have no extra cost."""
 
     watched_by: Connections
     since_s = 0.0
-    """When it last made progress."""
+    """The monotonic time of the connection's last progress."""
     seen = 0
-    """How many requests had begun when it was last looked at."""
+    """The number of requests begun as of the last check."""
     unsent = 0
     refused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Count the new connection."""
         super().connection_made(transport)
         self.watched_by.opened(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Count it no more."""
         self.watched_by.closed(self)
         super().connection_lost(exc)
 
@@ -104,9 +101,8 @@ class Connection(HttpProtocol):
 class Connections:
     """The open connections of a server.
 
-    When there are too many, in total or of one address, those that have waited longest for a request are
-    closed. If all are in use, new ones are refused: some still get an answer, which also lets operators read
-    /readyz and /metrics.
+    Above the total or per-address limit, the longest-idle connections are closed. If none is idle, new ones
+    are refused. A limited number of those still get a response, so operators can read /readyz and /metrics.
     """
 
     def __init__(self, allowed: ConnectionLimits, metrics: Metrics) -> None:
@@ -119,119 +115,125 @@ class Connections:
         self._in_use_until_s: dict[str, float] = {}
         self._limited = {reason: _Limited(reason) for reason in _EXPLAINED}
         metrics.bound("connections", lambda: len(self._open), allowed.most)
-        metrics.connections_limited(lambda: any(each.told for each in self._limited.values()))
+        metrics.connections_limited(lambda: any(reporter.told for reporter in self._limited.values()))
 
     def room(self) -> int:
-        """How many more connections there may be."""
+        """Return how many more connections are allowed."""
         return self._limits.most - len(self._open)
 
-    def opened(self, one: Connection) -> None:
+    def opened(self, connection: Connection) -> None:
         """Count a new connection, and refuse it if there are too many."""
-        one.since_s = monotonic()
-        address = one.client[0] if one.client else ""
-        self._open[one] = key = client_network(address)
+        connection.since_s = monotonic()
+        address = connection.client[0] if connection.client else ""
+        self._open[connection] = key = client_network(address)
         self._of_address[key] += 1
         if self._of_address[key] > self._limits.per_address and not is_in_networks(address, self._trusted):
-            if not self._made_room(one, "address", key):
-                self._refuse(one, "address", "too_many_requests")
-        elif len(self._open) - self._refused > self._limits.most and not self._made_room(one, "full"):
-            self._refuse(one, "full", "overloaded")
+            if not self._made_room(connection, "address", key):
+                self._refuse(connection, "address", "too_many_requests")
+        elif len(self._open) - self._refused > self._limits.most and not self._made_room(connection, "full"):
+            self._refuse(connection, "full", "overloaded")
 
-    def closed(self, one: Connection) -> None:
+    def closed(self, connection: Connection) -> None:
         """Forget a connection."""
-        key = self._open.pop(one, None)
+        key = self._open.pop(connection, None)
         if key is None:
             return
-        self._refused -= one.refused
+        self._refused -= connection.refused
         self._of_address[key] -= 1
         if not self._of_address[key]:
             del self._of_address[key]
 
     async def watch(self) -> None:
-        """Look at all connections again and again, and close slow ones."""
+        """Check all connections periodically, and close slow and idle ones."""
         while True:
             await asyncio.sleep(self._limits.sweep_s)
-            for number, one in enumerate(list(self._open), start=1):
-                self._look(one)
+            for number, connection in enumerate(list(self._open), start=1):
+                self._look(connection)
                 if number % _LOOKED_AT_ONCE == 0:
                     await asyncio.sleep(0)
-            for limited in self._limited.values():
-                limited.calm(monotonic())
+            for reporter in self._limited.values():
+                reporter.calm(monotonic())
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """Why connections were refused or closed early in the last minutes."""
-        for reason, limited in self._limited.items():
-            if limited.told:
+        """Report why connections were refused or closed early in the last minutes."""
+        for reason, reporter in self._limited.items():
+            if reporter.told:
                 yield Diagnosis("connections", *_EXPLAINED[reason])
 
-    def _refuse(self, one: Connection, reason: str, problem: str) -> None:
+    def _refuse(self, connection: Connection, reason: str, problem: str) -> None:
         self._count(reason)
         if self._refused >= limits.CONNECTIONS_REFUSED_MAX:
-            self.closed(one)
-            one.transport.abort()
+            self.closed(connection)
+            connection.transport.abort()
             return
         self._refused += 1
-        one.refused = True
-        one.app_state = {REFUSED: problem}
+        connection.refused = True
+        connection.app_state = {REFUSED: problem}
 
     def _made_room(self, newest: Connection, reason: str, key: str = "") -> bool:
-        """Close the connections that have waited longest for a request, of one address if there is a key."""
+        """Close the longest-idle connections, only of the address `key` if given. Return whether any were."""
         now_s = monotonic()
         if now_s < self._in_use_until_s.get(key, 0.0):
             return False
         idle = []
-        for one, of in self._open.items():
-            if one is not newest and (not key or of == key) and not one.answering():
-                self._waited_s(one, now_s)
-                idle.append(one)
+        for connection, network in self._open.items():
+            if connection is not newest and (not key or network == key) and not connection.answering():
+                self._waited_s(connection, now_s)
+                idle.append(connection)
         if not idle:
             if len(self._in_use_until_s) > _LOOKED_AT_ONCE:
                 self._in_use_until_s.clear()
             self._in_use_until_s[key] = now_s + _ALL_IN_USE_S
             return False
         idle.sort(key=attrgetter("since_s"))
-        most = self._limits.per_address if key else self._limits.most
-        for one in idle[: max(1, int(most * _CLOSED_SHARE))]:
-            self._close(one, reason)
+        limit = self._limits.per_address if key else self._limits.most
+        for connection in idle[: max(1, int(limit * _CLOSED_SHARE))]:
+            self._close(connection, reason)
         return True
 
-    def _look(self, one: Connection) -> None:
-        waited_s = self._waited_s(one, monotonic())
-        if one.unsent:
+    def _look(self, connection: Connection) -> None:
+        waited_s = self._waited_s(connection, monotonic())
+        if connection.unsent:
             if waited_s > self._limits.unread_s:
-                self._close(one, "slow", at_once=True)
-        elif one.answering():
+                self._close(connection, "slow", at_once=True)
+        elif connection.answering():
             return
-        elif one.receives_headers() and waited_s > self._limits.headers_s:
-            self._close(one, "slow", refusal(408))
-        elif waited_s > (_REFUSED_S if one.refused else self._limits.idle_s) and (
-            waited_s > self._limits.proxy_idle_s or one.refused or not self._of_proxy(one)
+        elif connection.receives_headers() and waited_s > self._limits.headers_s:
+            self._close(connection, "slow", refusal(408))
+        elif waited_s > (_REFUSED_S if connection.refused else self._limits.idle_s) and (
+            waited_s > self._limits.proxy_idle_s or connection.refused or not self._of_proxy(connection)
         ):
-            self._close(one)
+            self._close(connection)
 
-    def _of_proxy(self, one: Connection) -> bool:
-        """Whether a proxy has it, which sends a request at any time while it keeps the connection."""
-        return one.client is not None and is_in_networks(one.client[0], self._trusted)
+    def _of_proxy(self, connection: Connection) -> bool:
+        """Return whether the peer is a trusted proxy, which may reuse an idle connection at any time."""
+        return connection.client is not None and is_in_networks(connection.client[0], self._trusted)
 
-    def _waited_s(self, one: Connection, now_s: float) -> float:
-        """Time since the last progress: a new request, more of an answer that was read, or work of ours."""
-        unsent = one.transport.get_write_buffer_size()
-        stuck = unsent and unsent == one.unsent
-        if one.begun != one.seen or unsent != one.unsent or (one.answering() and not stuck):
-            one.since_s, one.seen, one.unsent = now_s, one.begun, unsent
-        return now_s - one.since_s
+    def _waited_s(self, connection: Connection, now_s: float) -> float:
+        """Return the time since the last progress: a new request, bytes sent, or a running handler."""
+        unsent = connection.transport.get_write_buffer_size()
+        stuck = unsent and unsent == connection.unsent
+        if (
+            connection.begun != connection.seen
+            or unsent != connection.unsent
+            or (connection.answering() and not stuck)
+        ):
+            connection.since_s, connection.seen, connection.unsent = now_s, connection.begun, unsent
+        return now_s - connection.since_s
 
-    def _close(self, one: Connection, reason: str = "", last: bytes = b"", *, at_once: bool = False) -> None:
+    def _close(
+        self, connection: Connection, reason: str = "", last: bytes = b"", *, at_once: bool = False
+    ) -> None:
         if reason:
             self._count(reason)
         if at_once:
-            one.transport.abort()
+            connection.transport.abort()
             return
         if last:
-            one.transport.write(last)
-        one.transport.close()
-        if not one.transport.get_write_buffer_size():
-            self.closed(one)
+            connection.transport.write(last)
+        connection.transport.close()
+        if not connection.transport.get_write_buffer_size():
+            self.closed(connection)
 
     def _count(self, reason: str) -> None:
         self._metrics.connection_closed(reason)
@@ -248,16 +250,16 @@ class _Limited:
         self._last_s = 0.0
         self.told = False
 
-    def count(self, now_s: float, connections: int, most: int) -> None:
-        """Another connection was closed or refused."""
+    def count(self, now_s: float, connections: int, limit: int) -> None:
+        """Count a closed or refused connection, and log a warning at the threshold."""
         self._count += 1
         self._last_s = now_s
         if self._count >= self._least and not self.told:
             self.told = True
-            _log.warning("connections_limited", reason=self._reason, connections=connections, most=most)
+            _log.warning("connections_limited", reason=self._reason, connections=connections, most=limit)
 
     def calm(self, now_s: float) -> None:
-        """Begin anew after some quiet minutes."""
+        """Reset the count after some minutes without closed or refused connections."""
         if self._count and now_s - self._last_s > limits.CONNECTIONS_QUIET_S:
             if self.told:
                 _log.info("works_again", after="connections_limited", reason=self._reason, tries=self._count)

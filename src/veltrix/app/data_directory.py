@@ -1,9 +1,10 @@
-"""Whether a data directory is whole. Whoever opens it asks first, so that a refusal changes nothing.
+"""Checks that a data directory is complete and consistent, before anything opens and changes it.
 
-A restore leaves the file `restoring` until it has ended well. While it copies a backup, only the same copy
-can complete the directory, so the file names it. Afterwards `veltrix restore` can continue from any state.
+The marker file `restoring` exists until a restore succeeds. It names the backup, because an interrupted copy
+must be completed from the same one. After the copy, `veltrix restore` can resume from any state.
 
-`veltrix move` leaves the file `moved` just before the cluster can be used, so that only one of them decides.
+`veltrix move` writes the marker `moved` just before the cluster becomes usable, so that the directory and the
+cluster never both process commands.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _KEY_SAVED: Final = "key-saved"
 
 
 class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The content of the marker. Without `backup`, the files were put back by hand, or by version 0.1.0.
+    """The file `restoring`. Without `backup`, the files were put back by hand, or by version 0.1.0.
 
     If `backup` is `REPLICA`, `at` is the chosen time, and `erasures` are the log records of later erasures.
     """
@@ -61,22 +62,20 @@ class DataDirectory:
 
     @classmethod
     def of(cls, config: Config) -> DataDirectory:
-        """That of a deployment on one machine."""
+        """Return the data directory of a single-machine deployment."""
         return cls(config.data.directory, config.secrets.master_key_file)
 
     @property
     def log(self) -> Path:
-        """The log."""
         return self.path / "log.db"
 
     @property
     def vault(self) -> Path:
-        """The vault."""
         return self.path / "vault.db"
 
     @property
     def marker(self) -> Path:
-        """The file that is there while a restore is unfinished."""
+        """The path of the file that marks an unfinished restore."""
         return self.path / RESTORING
 
     @property
@@ -89,23 +88,23 @@ class DataDirectory:
         return msgspec.json.decode(text, type=Restoring) if text.strip() else Restoring()
 
     def mark(self, state: Restoring) -> None:
-        """Write the marker."""
+        """Write the `restoring` marker."""
         write_durably(self.marker, msgspec.json.encode(state) if state != Restoring() else b"")
 
     @property
     def moved(self) -> Moved | None:
-        """The move into a cluster that took the data over, if there was one."""
+        """The content of the `moved` marker, or None if the data was not moved to a cluster."""
         try:
             return msgspec.json.decode((self.path / MOVED).read_bytes(), type=Moved)
         except (FileNotFoundError, NotADirectoryError):
             return None
 
     def mark_moved(self, moved: Moved) -> None:
-        """Let nothing use this directory again."""
+        """Write the `moved` marker, which blocks further use of this directory."""
         write_durably(self.path / MOVED, msgspec.json.encode(moved))
 
     def command(self, name: str, *arguments: str | Path) -> str:
-        """A command line for this directory, as an operator can copy it."""
+        """Return a shell command for this directory that an operator can copy."""
         return shlex.join(["veltrix", name, *map(str, arguments), "--data", str(self.path)])
 
     def refuse_moved(self) -> None:
@@ -123,7 +122,7 @@ class DataDirectory:
         )
 
     def refuse_unusable(self) -> None:
-        """Raise `Mismatch` with the next command, if the data was moved or is copied only in part."""
+        """Raise `Mismatch` with a remedy if the data was moved or only partly copied."""
         self.refuse_moved()
         self.refuse_half_copied()
 
@@ -133,12 +132,12 @@ class DataDirectory:
         if state is None or state.copied:
             return
         if state.backup == REPLICA:
-            again = self.command("restore", "--replica", *(["--at", state.at] if state.at else []))
-            raise Mismatch(f"{self.path} has only a part of the replica; run: {again}")
+            retry_command = self.command("restore", "--replica", *(["--at", state.at] if state.at else []))
+            raise Mismatch(f"{self.path} has only a part of the replica; run: {retry_command}")
         if state.backup:
             keys = ["--keys", state.keys] if state.keys else []
-            again = self.command("restore", "--from", state.backup, *keys)
-            raise Mismatch(f"{self.path} has only a part of the backup {state.backup}; run: {again}")
+            retry_command = self.command("restore", "--from", state.backup, *keys)
+            raise Mismatch(f"{self.path} has only a part of the backup {state.backup}; run: {retry_command}")
         if lost := self._lost():
             raise Mismatch(
                 f"a restore of {self.path} was interrupted: {_listed(lost)} missing. Repeat it with the same "
@@ -146,14 +145,14 @@ class DataDirectory:
             )
 
     def refuse_incomplete(self) -> None:
-        """Raise `Mismatch` with the next command, if the data was moved, half restored or lost in part."""
+        """Raise `Mismatch` with a remedy if the data was moved, partly restored or partly lost."""
         self.refuse_unusable()
         if self.restoring is not None:
             raise Mismatch(f"a restore of {self.path} is incomplete; run: {self.command('restore')}")
         self.refuse_lost_files()
 
     def refuse_lost_files(self, *, new_log: bool = False, new_keys: bool = False) -> None:
-        """Raise `Mismatch` if there is data, but not its log, vault or master key, or another master key."""
+        """Raise `Mismatch` if existing data lacks its log, vault or master key, or the key is wrong."""
         lost = self._lost()
         if self.log in lost and not new_log:
             raise Mismatch(
@@ -171,7 +170,7 @@ class DataDirectory:
         self.refuse_another_key()
 
     def refuse_another_key(self) -> None:
-        """Raise `Mismatch` if the data was made with another master key than the present one."""
+        """Raise `Mismatch` if the data was created with a different master key."""
         if self.vault.is_file() and not self._has_its_key():
             raise Mismatch(
                 f"{self.key_file} is not the master key of this data: no link or ticket would work. Copy "
@@ -200,7 +199,7 @@ class DataDirectory:
             )
 
     def is_key_saved(self) -> bool:
-        """A key outside the directory, such as a mounted secret, is kept apart already."""
+        """Return whether the master key was backed up or lives outside the directory, as a mounted secret."""
         note = self.path / _KEY_SAVED
         if not self.key_file.exists():
             return False
@@ -212,7 +211,10 @@ class DataDirectory:
         write_durably(self.path / _KEY_SAVED, self._mark())
 
     def master_key(self) -> bytes:
-        """The master key. A new directory gets one; raises `Mismatch` if it was lost or is another."""
+        """Return the master key, creating it for a new directory.
+
+        Raises `Mismatch` if it is lost or wrong.
+        """
         if self.key_file.exists():
             self.refuse_another_key()
             return read_master_key(self.key_file)
@@ -221,23 +223,23 @@ class DataDirectory:
         return create_master_key(self.key_file)
 
     async def remember_master_key(self, vault: SqliteVault) -> None:
-        """Let the vault recognize the present master key from now on."""
+        """Store the fingerprint of the current master key in the vault."""
         await vault.remember_master_key(self._mark())
 
     def _has_its_key(self) -> bool:
         from veltrix.adapters.sqlite.vault import master_key_mark  # after the lighter checks
         from veltrix.app.known_key import could_be_its_key
 
-        mark = master_key_mark(self.vault)
-        if mark is None:
+        fingerprint = master_key_mark(self.vault)
+        if fingerprint is None:
             return could_be_its_key(self.path, read_master_key(self.key_file))
-        return mark == self._mark()
+        return fingerprint == self._mark()
 
     def _mark(self) -> bytes:
         return derive(read_master_key(self.key_file), "mark")
 
     def _lost(self) -> list[Path]:
-        """The files that are missing, although others show that they existed: they are created first."""
+        """Return the missing files that must have existed, because files created after them exist."""
         if not self.log.is_file() and not (self.path / "ledger.db").is_file():
             return [self.log] if self.restoring is not None else []
         return [file for file in (self.log, self.vault, self.key_file) if not file.exists()]

@@ -1,4 +1,4 @@
-"""Checks that the disk of a data directory can be written, also while nobody sends anything."""
+"""Periodically checks that the data directory's disk is writable, even while the server is idle."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _log = get_logger("storage")
 _CHECK_S: Final = 2.0
 _WRITE_S: Final = 600.0
 _WRITTEN_BYTES: Final = 64 * 1024
-"""Less than the database needs for one batch of commands."""
+"""The size of the test write, which is less than the database needs for one batch of commands."""
 
 
 @dataclass(slots=True)
@@ -31,7 +31,7 @@ class DiskCheck:
 
     directory: Path
     problem: str = ""
-    """Why it cannot be written; empty if it can."""
+    """The reason why the disk is not writable, or an empty string."""
     remedy: str = ""
     free_bytes: int = -1
     _write_due_s: float = 0.0
@@ -39,11 +39,11 @@ class DiskCheck:
     async def run(self) -> None:
         """Check every two seconds until cancelled."""
         while True:
-            was = self.problem
+            previous_problem = self.problem
             await asyncio.to_thread(self.check)
-            if self.problem and self.problem != was:
+            if self.problem and self.problem != previous_problem:
                 _log.error("disk_unusable", error=f"{self.problem}; {self.remedy}")
-            elif was and not self.problem:
+            elif previous_problem and not self.problem:
                 _log.info("disk_usable_again")
             await asyncio.sleep(_CHECK_S)
 
@@ -60,16 +60,16 @@ class DiskCheck:
             with tempfile.TemporaryFile(dir=self.directory, buffering=0) as file:
                 file.write(b"\1" * _WRITTEN_BYTES)
         except OSError as error:
-            what, self.remedy = REASONS.get(
+            reason, self.remedy = REASONS.get(
                 error.errno or 0,
                 (f"cannot be written: {error.strerror}", "check the disk and its permissions"),
             )
-            self.problem = f"the disk of {self.directory} {what}"
+            self.problem = f"the disk of {self.directory} {reason}"
         else:
             self.problem = self.remedy = ""
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """That it cannot be written, or soon not any more."""
+        """Report a disk that is not writable or nearly full."""
         if self.problem:
             yield Diagnosis("disk", self.problem, self.remedy)
         elif 0 <= self.free_bytes < limits.DISK_FREE_LOW_BYTES:
@@ -77,7 +77,7 @@ class DiskCheck:
 
 
 def low_disk(directory: Path, free_bytes: int) -> Diagnosis:
-    """The warning before the disk is full."""
+    """Return the warning for a nearly full disk."""
     return Diagnosis(
         "disk",
         f"the disk of {directory} is nearly full: {free_bytes / 2**20:,.0f} MiB are free",

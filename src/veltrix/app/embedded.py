@@ -93,7 +93,7 @@ class Platform:
         self._tasks = [asyncio.create_task(run(), name="platform") for run in self.background]
 
     async def first_sign_in(self) -> str:
-        """The token of a link that makes the first owner; empty if there is a member already."""
+        """Return a sign-in token that creates the first owner, or "" if a member already exists."""
         ports = self.ports
         if await ports.members.has_any():
             return ""
@@ -132,7 +132,7 @@ class _Stores:
     async def open(cls, stack: AsyncExitStack, config: Config, clock: SystemClock) -> _Stores:
         """Open all databases; `stack` closes them in reverse order."""
         directory = config.data.directory
-        vault = await SqliteVault.open(directory / "vault.db")  # first: a log without it has lost it
+        vault = await SqliteVault.open(directory / "vault.db")  # first, so that no log exists without it
         stack.push_async_callback(vault.close)
         log = await SqliteLog.open(directory / "log.db", partitions=config.log.partitions, clock=clock)
         stack.push_async_callback(log.close)
@@ -175,7 +175,7 @@ class _Stores:
         entropy: Entropy,
         signer: Signer,
     ) -> RegistrationPorts:
-        """What registration works on."""
+        """Return the ports of the registration service."""
         return RegistrationPorts(
             log=log,
             queries=self.ledger,
@@ -195,7 +195,7 @@ class _Stores:
         )
 
     def notice_ports(self, ports: RegistrationPorts, channel: MailTransport) -> NoticePorts:
-        """What notification works on."""
+        """Return the ports of the notification service."""
         return NoticePorts(
             *(self.notices, self.ledger, ports.feed, self.vault, self.documents, self.notification_settings),
             *(channel, ports.clock, ports.entropy, ports.signer),
@@ -204,10 +204,10 @@ class _Stores:
 
 @asynccontextmanager
 async def embedded(config: Config, port: int, http: HttpProcesses | None = None) -> AsyncIterator[Platform]:
-    """The whole platform on the data directory of `config`, listening on `port`; closed at the end.
+    """Build the platform on the data directory of `config`, for `port`, and close it on exit.
 
-    With `http`, requests are answered there. The caller must hold the directory's lock. Raises `Mismatch` if
-    the files do not belong together.
+    If `http` is given, those child processes serve requests. The caller must hold the directory's lock.
+    Raises `Mismatch` if the files do not belong together.
     """
     directory = config.data.directory
     async with AsyncExitStack() as stack:
@@ -221,14 +221,14 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
         stores = await _Stores.open(stack, config, clock)
         await DataDirectory.of(config).remember_master_key(stores.vault)
-        await stores.vault.scrub()  # a crash may have interrupted that
+        await stores.vault.scrub()  # a crash may have interrupted the last scrub
         log = renumbered(stores.log)
         addresses: dict[str, MemoryReplies] = {}
         feed, replies = MemoryFeed(), MemoryReplies(switchboard=addresses)
         metrics.bound("feed_queue_batches", lambda: feed.waiting, limits.FEED_QUEUE_MAX_BATCHES)
         processing = _processing(config, stores, log, feed, replies, clock, metrics, tracer)
         disk = DiskCheck(directory)
-        # Processing finds that too, but only after the first requests.
+        # Processing would also detect a log that does not match the ledger, but only after requests arrive.
         log_check = LogCheck(log, stores.ledger, attempts=1)
         await log_check.check()
         halted = ChainMap(log_check.halted, processing.failed)
@@ -272,7 +272,7 @@ def _registration(
     tracer: Tracer,
     stack: AsyncExitStack,
 ) -> RegistrationService:
-    """The service in this process."""
+    """Build a registration service that runs in this process."""
     settings = registration_settings(
         config,
         port,

@@ -136,22 +136,23 @@ class StartupWait:
     def __post_init__(self) -> None:
         self.deadline_s = self.clock.monotonic_s() + self.wait_s
 
-    async def get(self, what: str, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def get(self, engine: str, attempt: Callable[[], Awaitable[T]]) -> T:
         """Retry `attempt` until it succeeds, and return its result. Raises `Unavailable` on time-out."""
         retry_s, logged = _RETRY_MIN_S, ""
         while True:
             try:
                 result = await attempt()
             except (Unavailable, OutcomeUnknown) as error:
-                self.waiting = what, str(error)
+                self.waiting = engine, str(error)
                 left_s = self.deadline_s - self.clock.monotonic_s()
                 if left_s <= 0:
                     raise Unavailable(
-                        f"{what} was not reachable within {self.wait_s:g} s (operations.start_wait): {error}"
+                        f"{engine} was not reachable within {self.wait_s:g} s "
+                        f"(operations.start_wait): {error}"
                     ) from error
                 if logged != str(error) or retry_s == _RETRY_MAX_S:
                     logged = str(error)
-                    _log.warning("waiting_for_engine", engine=what, left_s=round(left_s), error=logged)
+                    _log.warning("waiting_for_engine", engine=engine, left_s=round(left_s), error=logged)
                 await asyncio.sleep(min(retry_s, max(left_s, 0.01)))
                 retry_s = min(retry_s * 2, _RETRY_MAX_S)
             else:
@@ -159,16 +160,19 @@ class StartupWait:
                 return result
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """What the process waits for."""
+        """Report the engine that the process is waiting for, if any."""
         if self.waiting is not None:
-            what, error = self.waiting
+            engine, error = self.waiting
             yield of_error(
-                "started", f"the process waits for {what}", error, f"start {what}, or correct its settings"
+                "started",
+                f"the process waits for {engine}",
+                error,
+                f"start {engine}, or correct its settings",
             )
 
 
 async def opened_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
-    """A connected etcd client."""
+    """Connect to etcd. `stack` closes the client."""
     client = await EtcdClient.open(etcd_settings(config))
     stack.push_async_callback(client.close)
     return client
@@ -191,7 +195,10 @@ async def opened_log(
     write: bool = True,
     metrics: Metrics | None = None,
 ) -> tuple[Log, KafkaLog]:
-    """The ledger's log, and Kafka's part of it, for checks. Raises `Mismatch` for another log."""
+    """Open the log, and return it both with generation offsets applied and as the raw `KafkaLog`.
+
+    Raises `Mismatch` if the ledger belongs to a different log.
+    """
     topic_id, generation = await log_of_ledger(postgres)
     log = await KafkaLog.open(
         kafka_settings(config, name, metrics),
@@ -216,7 +223,7 @@ async def opened_postgres(
     vault: bool = False,
     metrics: Metrics | None = None,
 ) -> Postgres:
-    """A connection pool for the ledger or the vault, once the primary answers."""
+    """Open a connection pool for the ledger or the vault, and check that the primary responds."""
     postgres = await Postgres.open(postgres_settings(config, name, role, vault=vault), meters=metrics)
     try:
         await postgres.check()
@@ -232,7 +239,7 @@ async def opened_postgres(
 
 @asynccontextmanager
 async def command_pool(config: Config, *, vault: bool = False) -> AsyncIterator[Postgres]:
-    """A pool that connects on its first use, for commands that go on without PostgreSQL."""
+    """Yield a lazily connecting pool, for CLI commands that can continue without PostgreSQL."""
     postgres = await Postgres.open(postgres_settings(config, "veltrix-cli", REGISTRATION_ROLE, vault=vault))
     try:
         yield postgres
@@ -241,33 +248,30 @@ async def command_pool(config: Config, *, vault: bool = False) -> AsyncIterator[
 
 
 async def opened_for_audit(config: Config, stack: AsyncExitStack) -> tuple[Log, PostgresLedger]:
-    """The cluster's log and ledger, read-only."""
+    """Open the cluster's log and ledger read-only."""
     postgres = await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack)
     log, _ = await opened_log(config, "veltrix-audit", postgres, stack, write=False)
     return log, PostgresLedger(postgres)
 
 
 async def opened_api_keys(config: Config, stack: AsyncExitStack) -> SqlAccess:
-    """The cluster's API keys."""
     return SqlAccess(PostgresTables(await opened_postgres(config, "veltrix-keys", REGISTRATION_ROLE, stack)))
 
 
 async def opened_members(config: Config, stack: AsyncExitStack) -> SqlMembers:
-    """The cluster's members."""
     return SqlMembers(
         PostgresTables(await opened_postgres(config, "veltrix-members", REGISTRATION_ROLE, stack))
     )
 
 
 async def opened_documents(config: Config, stack: AsyncExitStack) -> SqlDocuments:
-    """What the console keeps in the cluster."""
     return SqlDocuments(
         PostgresTables(await opened_postgres(config, "veltrix-documents", REGISTRATION_ROLE, stack))
     )
 
 
 _FAILURES: Final = 2
-"""So many checks in a row must fail before an engine counts as silent: a busy machine may be slow once."""
+"""Consecutive failed checks before an engine counts as down, since a busy machine may be slow once."""
 _ANSWERS: Final = {"log": "log_answers", "ledger": "ledger_answers", "etcd": "lease_held"}
 """The check of /readyz for each engine."""
 
@@ -279,7 +283,7 @@ class EngineChecks:
         self._probes = probes
         self.answers: dict[str, bool] = dict.fromkeys(probes, True)  # all were reachable at the start
         self.errors: dict[str, str] = {}
-        """Why engines do not answer."""
+        """The last error of each unreachable engine."""
         self._failures = dict.fromkeys(probes, 0)
 
     async def run(self) -> None:
@@ -292,7 +296,7 @@ class EngineChecks:
         try:
             async with asyncio.timeout(_CHECK_S):
                 await self._probes[name]()
-        except Mismatch:  # the engine answers; who uses it reports what does not fit
+        except Mismatch:  # the engine is reachable; the code that uses it reports the mismatch
             pass
         except (PortError, TimeoutError) as error:
             self._failures[name] += 1
@@ -310,7 +314,7 @@ class EngineChecks:
         self.answers[name] = True
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """The engines that do not answer, and why."""
+        """Report each unreachable engine with its error."""
         yield from map(self._told, self.errors)
 
     def _told(self, name: str) -> Diagnosis:
@@ -377,25 +381,25 @@ class EngineSetup:
     async def coordinator(self, etcd: EtcdClient) -> EtcdCoordinator:
         """The coordinator of this kind of process."""
         group = self.kind.value
-        opened = await self.startup_wait.get("etcd", lambda: EtcdCoordinator.open(etcd, group=group))
-        self.stack.push_async_callback(opened.close)
-        return opened
+        coordinator = await self.startup_wait.get("etcd", lambda: EtcdCoordinator.open(etcd, group=group))
+        self.stack.push_async_callback(coordinator.close)
+        return coordinator
 
     async def coordinator_when_there(self, group: str) -> EtcdCoordinator:
-        """A coordinator for work that can wait for etcd without a time limit."""
+        """Open a coordinator for `group`, retrying without a time limit until etcd responds."""
         while True:
             try:
                 if self._etcd is None:
                     self._etcd = await opened_etcd(self.config, self.stack)
-                opened = await EtcdCoordinator.open(self._etcd, group=group)
+                coordinator = await EtcdCoordinator.open(self._etcd, group=group)
             except PortError:
                 await asyncio.sleep(_RETRY_S)
                 continue
-            self.stack.push_async_callback(opened.close)
-            return opened
+            self.stack.push_async_callback(coordinator.close)
+            return coordinator
 
     def diagnose_clocks(self) -> Iterator[Diagnosis]:
-        """Which clock is wrong, or was set."""
+        """Report clocks that are wrong or have jumped."""
         yield from self.clock.diagnose()
         yield from self.jumps.diagnose()
         if self._timed_log is not None:
@@ -404,11 +408,11 @@ class EngineSetup:
     def compares_clocks(
         self, ledger: PostgresLedger, tell: Callable[[int], Sequence[int]]
     ) -> Callable[[], Awaitable[None]]:
-        """Compares this machine's clock with the others' until cancelled, and corrects `clock`."""
+        """Return a background task that compares the cluster's clocks and corrects `clock`."""
         return ClockComparison(self.clock, self.metrics, ledger.now_ms, tell).run
 
     async def log(self) -> tuple[Log, KafkaLog]:
-        """The log of all generations, and Kafka's part of it."""
+        """Open the log, and return it together with the underlying `KafkaLog`."""
         postgres = await self.postgres()
         log, kafka = await self.startup_wait.get(
             "Kafka", lambda: opened_log(self.config, self.name, postgres, self.stack, metrics=self.metrics)
@@ -429,10 +433,10 @@ class EngineSetup:
 
     async def postgres(self, *, vault: bool = False) -> Postgres:
         """The connections to the ledger's database, or to the vault's."""
-        what = "PostgreSQL (vault)" if vault else "PostgreSQL"
+        engine = "PostgreSQL (vault)" if vault else "PostgreSQL"
         if vault not in self._pools:
             self._pools[vault] = await self.startup_wait.get(
-                what,
+                engine,
                 lambda: opened_postgres(
                     self.config, self.name, ROLES[self.kind], self.stack, vault=vault, metrics=self.metrics
                 ),

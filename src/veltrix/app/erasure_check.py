@@ -1,4 +1,4 @@
-"""Repeats erasures at the start, in case the vault was restored from an older backup."""
+"""Repeats erasures of personal data at startup, in case the vault was restored from an older backup."""
 
 from __future__ import annotations
 
@@ -28,22 +28,23 @@ class ErasureCheck:
     processing: ProcessingService
 
     async def before_reading(self) -> bool:
-        """Return once the keys of all erased people are destroyed; True if this started processing."""
+        """Destroy the keys of all erased people. Return whether processing had to be started for that."""
         partitions = range(self.log.identity.partitions)
-        again = await forget_again(self.ledger, self.vault, partitions)
-        if again:
-            _log.warning("erased_again", keys=again)
-        upto = {partition: await self._undecided(partition) for partition in partitions}
-        if not any(upto.values()):
+        destroyed_keys = await forget_again(self.ledger, self.vault, partitions)
+        if destroyed_keys:
+            _log.warning("erased_again", keys=destroyed_keys)
+        end_offsets = {partition: await self._undecided(partition) for partition in partitions}
+        if not any(end_offsets.values()):
             return False
         await self.processing.start()
-        for partition, offset in upto.items():
+        for partition, offset in end_offsets.items():
             while not await self._decided(partition, offset):  # noqa: ASYNC110 - a ledger gives no signal
                 await asyncio.sleep(_POLL_S)
         await forget_again(self.ledger, self.vault, partitions)
         return True
 
     async def _undecided(self, partition: int) -> int:
+        """Return the offset after the partition's last undecided erasure, or 0 if there is none."""
         head = await self.ledger.head(partition)
         if head is not None and head.topic_id != self.log.identity.topic_id:
             return 0  # another log: its erasures do not concern this ledger
@@ -60,13 +61,13 @@ class ErasureCheck:
 
 
 async def refuse_remembered(ledger: Ledger, vault: Vault, partitions: int) -> None:
-    """Raises `Mismatch` if the vault has keys of erased people: it was restored from an older backup.
+    """Raise `Mismatch` if the vault has keys of erased people, as after restoring an older backup.
 
-    For services that read keys but may not destroy them.
+    Services that may read keys but not destroy them use this instead of `ErasureCheck`.
     """
-    found = await remembered(ledger, vault, range(partitions))
-    if found:
+    key_count = await remembered(ledger, vault, range(partitions))
+    if key_count:
         raise Mismatch(
-            f"the vault has {found} key(s) of erased people: it was restored from an older backup. "
+            f"the vault has {key_count} key(s) of erased people: it was restored from an older backup. "
             "Stop all services and run: veltrix restore"
         )

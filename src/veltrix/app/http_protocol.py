@@ -1,7 +1,7 @@
-"""HTTP/1.1 with one client, for Uvicorn's server.
+"""An HTTP/1.1 protocol implementation for Uvicorn's server.
 
-Registrations take 8 % less CPU time than with Uvicorn's own protocol: an answer is one write, and there are
-no timers, because `Connections` closes what is idle. Applications must announce the right Content-Length, or
+Registrations take 8 % less CPU time than with Uvicorn's own protocol: a response is one write, and there are
+no timers, because `Connections` closes idle connections. Applications must send a correct Content-Length, or
 none.
 """
 
@@ -36,16 +36,17 @@ _SLASH: Final = re.compile("%2f", re.IGNORECASE)
 
 
 def refusal(status: int) -> bytes:
-    """A whole answer without a body, after which the connection closes."""
+    """Build a complete error response with no body and `Connection: close`."""
     date = formatdate(usegmt=True).encode()
     return _STATUS_LINES[status] + b"date: %b\r\nconnection: close\r\ncontent-length: 0\r\n\r\n" % date
 
 
 @lru_cache(maxsize=_TARGETS_CACHED)
 def _target(url: bytes) -> tuple[str, bytes, bytes]:
-    """The path, the same as it was sent, and the query. Cached, because most requests share a few URLs.
+    """Return a URL's decoded path, raw path and query. Cached, because most requests share a few URLs.
 
-    An encoded slash divides nothing (RFC 3986, 2.2). Proxies read it so, and keep some paths inside.
+    An encoded slash stays encoded, because it is not a separator (RFC 3986, 2.2). Proxies that block internal
+    paths treat it the same way.
     """
     parsed = httptools.parse_url(url)
     path = parsed.path.decode("ascii")
@@ -55,7 +56,7 @@ def _target(url: bytes) -> tuple[str, bytes, bytes]:
 
 
 class Exchange:
-    """A request and its answer, with `receive` and `send` of ASGI."""
+    """One request and its response, with the ASGI callables `receive` and `send`."""
 
     __slots__ = (
         "_bodiless",
@@ -63,9 +64,7 @@ class Exchange:
         "_chunked",
         "_connection",
         "_continued",
-        "_news",
-        "_repeat",
-        "_start",
+        "_repeat", "_start", "_wakeup",
         "answered",
         "begun",
         "keep_alive",
@@ -80,39 +79,39 @@ class Exchange:
         self.whole = False
         """Whether the whole request has arrived."""
         self.begun = False
-        """Whether a part of the answer was sent."""
+        """Whether part of the response has been sent."""
         self.answered = False
         self._body: bytes | None = None
-        """What has arrived since the last `receive`; None if nothing has."""
+        """The body bytes that arrived since the last `receive`, or None."""
         self._continued = False
-        self._news: asyncio.Future[None] | None = None
+        self._wakeup: asyncio.Future[None] | None = None
         self._start: Message | None = None
         self._repeat: Repeat | None = None
         self._chunked = self._bodiless = False
 
     def add(self, body: bytes, *, whole: bool = False) -> int:
-        """A part of the body has arrived, or all of it. Returns how much is unread."""
+        """Buffer a chunk of the request body (`whole` marks the last), and return the buffered size."""
         self._body = self._body + body if self._body else body
         self.whole = whole
         self.wake()
         return len(self._body)
 
     def wake(self) -> None:
-        """Let `receive` look again."""
-        if self._news is not None and not self._news.done():
-            self._news.set_result(None)
+        """Wake a waiting `receive` call."""
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
 
     async def receive(self) -> Message:
-        """The next part of the body; after the last one, wait for the client to disconnect."""
+        """Return the next chunk of the body. After the last one, wait for the client to disconnect."""
         connection = self._connection
         while self._body is None and not (self.answered or connection.lost):
             if not (self.whole or self._continued):
                 self._continued = True
-                expects = any(name == b"expect" for name, _ in self.scope["headers"])  # it has only one value
+                expects = any(name == b"expect" for name, _ in self.scope["headers"])  # always 100-continue
                 if expects and self.scope["http_version"] == "1.1":
                     connection.transport.write(_CONTINUE)
-            self._news = asyncio.get_running_loop().create_future()
-            await self._news
+            self._wakeup = asyncio.get_running_loop().create_future()
+            await self._wakeup
         if self._body is None or self.answered or connection.lost:
             return {"type": "http.disconnect"}
         body, self._body = self._body, None
@@ -120,7 +119,7 @@ class Exchange:
         return {"type": "http.request", "body": body, "more_body": not self.whole}
 
     async def send(self, message: Message) -> None:
-        """Write a part of the answer. Waits while the client does not read."""
+        """Send an ASGI response message, waiting while the write buffer is full."""
         if self._connection.full is not None:
             await self._connection.full
         if message["type"] == "http.response.start":  # sent with the beginning of the body
@@ -136,12 +135,12 @@ class Exchange:
             raise RuntimeError("an answer has one start, and then its body")
         parts = [] if self.begun else self._head(self._start["status"], self._start.get("headers", []))
         body: bytes = b"" if self._bodiless else message.get("body", b"")
-        self.begun, more = True, message.get("more_body", False)
+        self.begun, more_body = True, message.get("more_body", False)
         if not self._chunked:
             parts.append(body)
         elif body:
             parts += (b"%x\r\n" % len(body), body, b"\r\n")
-        if more:
+        if more_body:
             connection.transport.write(b"".join(parts))
             return
         if self._chunked:
@@ -152,20 +151,20 @@ class Exchange:
         connection.outbox.add(self, rest)
 
     def streams(self) -> bool:
-        """Whether a part of the answer was sent, and more follows."""
+        """Return whether the response has started but is not complete."""
         return self.begun and self._start is not None
 
     def finish(self, rest: bytes) -> None:
-        """Write the rest of the answer."""
+        """Write the remaining bytes of the response."""
         if not self._connection.lost:
             self._connection.transport.write(rest)
             self.answered = True
             self.wake()
             self._connection.go_on(self)
 
-    def _head(self, status: int, own: list[tuple[bytes, bytes]]) -> list[bytes]:
-        """The lines before the body. Chooses how the client knows the body's end."""
-        headers = [*self._connection.server.default_headers, *own]
+    def _head(self, status: int, app_headers: list[tuple[bytes, bytes]]) -> list[bytes]:
+        """Build the status line and headers, and choose the framing of the body."""
+        headers = [*self._connection.server.default_headers, *app_headers]
         lines = b"\r\n".join([*map(b": ".join, headers), b""])
         if lines.count(b"\r") != len(headers) or lines.count(b"\n") != len(headers):
             raise RuntimeError("a header has a line break")
@@ -182,7 +181,7 @@ class Exchange:
         return parts
 
     def ended(self, task: asyncio.Task[None]) -> None:
-        """The application is done. If it failed, the event loop logs its error."""
+        """Clean up after the application's task. If it failed, the event loop logs the error."""
         connection = self._connection
         connection.server.tasks.discard(task)
         if not self.answered and not connection.lost:
@@ -192,16 +191,16 @@ class Exchange:
 
 
 class Outbox:
-    """Writes all answers of one step of the event loop together.
+    """Writes all responses of one event loop iteration together.
 
-    Each write wakes a client. On a busy machine it would interrupt the work on the other answers.
+    Each write wakes a client, which on a busy machine would interrupt the work on the other responses.
     """
 
     def __init__(self) -> None:
         self._ready: list[tuple[Exchange, bytes]] = []
 
     def add(self, exchange: Exchange, rest: bytes) -> None:
-        """Write the rest of an answer at the end of this step."""
+        """Queue the remaining bytes of a response for the end of this iteration."""
         if not self._ready:
             asyncio.get_running_loop().call_soon(self._flush)
         self._ready.append((exchange, rest))
@@ -213,8 +212,10 @@ class Outbox:
 
 
 class FinishedFiles:
-    """Repeats the responses that the application has marked as `REPEATABLE`, until their `Date` is outdated.
-    Many of a buyer's requests are for files, and these then need no task."""
+    """Caches responses that the application marks as `REPEATABLE`, until their `Date` is outdated.
+
+    Many requests are for static files, and a cache hit needs no task.
+    """
 
     def __init__(self) -> None:
         self._server_headers: object = None
@@ -227,11 +228,11 @@ class FinishedFiles:
         self._responses[key] = _TRACE_ID.split(response, maxsplit=1), repeat
 
     def find(self, scope: Scope, headers: dict[bytes, bytes], server_headers: object) -> bytes:
-        """The response with a new trace id; empty if the application has to answer."""
-        kept = self._responses.get(self._key(scope, headers))
-        if kept is None or server_headers != self._server_headers:
+        """Return the cached response with a new trace id, or empty bytes on a cache miss."""
+        cached = self._responses.get(self._key(scope, headers))
+        if cached is None or server_headers != self._server_headers:
             return b""
-        parts, repeat = kept
+        parts, repeat = cached
         trace_id = repeat(scope, headers)
         return trace_id and trace_id.join(parts)
 
@@ -242,11 +243,11 @@ class FinishedFiles:
 
 
 class HttpProtocol(asyncio.Protocol):
-    """A connection. Its requests are answered one after the other; while some wait, nothing more is read."""
+    """One client connection. Requests are handled in order; reading pauses while any are queued."""
 
     outbox: Outbox
     files: FinishedFiles
-    """Both are shared by all connections of a server."""
+    """`outbox` and `files` are shared by all connections of a server."""
 
     def __init__(
         self,
@@ -262,14 +263,14 @@ class HttpProtocol(asyncio.Protocol):
         self.client: tuple[str, int] | None = None
         self.lost = False
         self.full: asyncio.Future[None] | None = None
-        """Done when the client has read enough; None while it does."""
+        """A future that resolves when the full write buffer drains; None if the buffer is not full."""
         self.begun = 0
         """How many requests have begun to arrive."""
         self.server = server_state
         self._app = config.loaded_app
         self._loop = _loop or asyncio.get_running_loop()
         self._parser: httptools.HttpRequestParser | None = httptools.HttpRequestParser(self)
-        self._parser.set_dangerous_leniencies(lenient_data_after_close=True)  # it is never answered
+        self._parser.set_dangerous_leniencies(lenient_data_after_close=True)  # such data is ignored
         self._url = b""
         self._headers: list[tuple[bytes, bytes]] | None = None
         self._head_bytes = 0
@@ -278,24 +279,22 @@ class HttpProtocol(asyncio.Protocol):
         self._paused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """A client has connected."""
         self.transport = cast("asyncio.Transport", transport)
         peer = transport.get_extra_info("peername")
         self.client = (peer[0], peer[1]) if isinstance(peer, tuple) else None
         self.server.connections.add(cast("Any", self))
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The client has disconnected, or the connection was closed."""
         self.lost = True
         self.server.connections.discard(cast("Any", self))
         self._waiting.clear()
         self.resume_writing()
-        newest, self._newest, self._parser = self._newest, None, None  # they refer to this object
+        newest, self._newest, self._parser = self._newest, None, None  # break reference cycles
         if newest is not None:
             newest.wake()
 
     def data_received(self, data: bytes) -> None:
-        """Parse it. Refuses what is not HTTP, and endless headers."""
+        """Feed the parser, and reject invalid HTTP and oversized headers."""
         unread = data
         while unread and self._parser is not None:
             try:
@@ -311,7 +310,7 @@ class HttpProtocol(asyncio.Protocol):
                 self._refuse(414 if len(self._url) > limits.HEADERS_MAX_BYTES // 2 else 431)
 
     def eof_received(self) -> bool:
-        """The client sends no more. It may still wait for the answer to a request that has arrived."""
+        """Keep a half-closed connection open if a complete request still awaits its response."""
         newest = self._newest
         if newest is None or newest.answered or newest.streams() or not newest.whole:
             return False
@@ -319,23 +318,21 @@ class HttpProtocol(asyncio.Protocol):
         return True
 
     def on_message_begin(self) -> None:
-        """The first byte of a request was parsed."""
         self.begun += 1
         self._url, self._headers, self._head_bytes = b"", [], 0
 
     def on_url(self, url: bytes) -> None:
-        """A part of the URL was parsed."""
         self._url += url
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        """A header was parsed. Those after the body say nothing that we need."""
+        """Store a header. Trailers are ignored."""
         if self._headers is not None:
             self._headers.append((name.lower(), value))
 
     def on_headers_complete(self) -> None:
-        """The application can start, before the body has arrived."""
+        """Start or queue the request, without waiting for its body."""
         parser = self._parser
-        assert parser is not None, "it is parsing"
+        assert parser is not None, "only the parser calls this method"
         path, raw_path, query = _target(self._url)
         version = parser.get_http_version()
         method = parser.get_method().decode("ascii")
@@ -347,7 +344,7 @@ class HttpProtocol(asyncio.Protocol):
         hosts = b"host" in headers if is_unique else sum(name == b"host" for name, _ in pairs)
         if hosts > 1 or (not hosts and version == "1.1"):
             raise ValueError("it is not clear for whom this is")
-        if parser.should_upgrade():  # `data_received` begins again
+        if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
             return
         self._headers = None
         is_next, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
@@ -382,18 +379,16 @@ class HttpProtocol(asyncio.Protocol):
             self._pause()
 
     def on_body(self, body: bytes) -> None:
-        """A part of the body was parsed."""
         exchange = self._newest
         if exchange is not None and not exchange.answered and exchange.add(body) > _UNREAD_MAX_BYTES:
             self._pause()
 
     def on_message_complete(self) -> None:
-        """The request has arrived."""
         if self._newest is not None and self._headers is None:
             self._newest.add(b"", whole=True)
 
     def go_on(self, exchange: Exchange) -> None:
-        """A request was answered: begin with the next one."""
+        """Start the next queued request, or close the connection if keep-alive is off."""
         self.server.total_requests += 1
         if not exchange.keep_alive:
             self._leave(whole=exchange.whole)
@@ -417,17 +412,15 @@ class HttpProtocol(asyncio.Protocol):
             self._newest.keep_alive = False
 
     def pause_writing(self) -> None:
-        """The client reads too slowly."""
         self.full = self._loop.create_future()
 
     def resume_writing(self) -> None:
-        """The client has read enough."""
         full, self.full = self.full, None
         if full is not None and not full.done():
             full.set_result(None)
 
     def read_on(self) -> None:
-        """Read again if no request waits."""
+        """Resume reading unless pipelined requests are queued."""
         if self._paused and not self._waiting and not self.transport.is_closing():
             self._paused = False
             self.transport.resume_reading()
@@ -443,17 +436,17 @@ class HttpProtocol(asyncio.Protocol):
         task.add_done_callback(exchange.ended)
 
     def _head_without_offer(self) -> bytes:
-        """The head of a request that offered another protocol, as Java's client does.
+        """Rebuild the request head without its `Upgrade` header, which Java's client sends.
 
-        The parser took the body for the beginning of that protocol.
+        The request must be parsed again, because the parser treated its body as data of the new protocol.
         """
-        assert self._parser is not None, "it has parsed the offer"
+        assert self._parser is not None, "the parser has just reported an upgrade"
         lines = [b"%b %b HTTP/1.1" % (self._parser.get_method(), self._url)]
-        lines += [b"%b: %b" % each for each in self._headers or () if each[0] != b"upgrade"]
+        lines += [b"%b: %b" % header for header in self._headers or () if header[0] != b"upgrade"]
         return b"\r\n".join([*lines, b"", b""])
 
     def _refuse(self, status: int) -> None:
-        """Read nothing more. Requests that arrived before are still answered."""
+        """Stop parsing and reject the request. Earlier complete requests still get their responses."""
         self._parser, newest = None, self._newest
         if newest is not None and not newest.answered:
             newest.keep_alive = False
@@ -464,12 +457,14 @@ class HttpProtocol(asyncio.Protocol):
         self._leave(whole=newest is not None and not newest.answered)
 
     def _leave(self, *, whole: bool) -> None:
-        """Close the connection. If more of a request comes, read on for a moment: a client whose data arrives
-        at a closed connection loses its answer (RFC 9112, 9.6)."""
+        """Close the connection, lingering briefly unless the `whole` request has arrived.
+
+        A client that sends data to a closed connection may lose its response (RFC 9112, 9.6).
+        """
         if whole or self.lost or self.transport.is_closing():
             self.transport.close()
             return
-        self._parser = self._headers = None  # what still comes is dropped
+        self._parser = self._headers = None  # discard further input
         self._waiting.clear()
         self.transport.write_eof()
         self.read_on()

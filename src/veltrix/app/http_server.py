@@ -82,26 +82,26 @@ def listen_on(section: str, host: str, port: int, backlog: int) -> socket.socket
 
 
 def listen_beside(listener: socket.socket) -> socket.socket | None:
-    """Another socket for the address of a listener, for the first process that serves it.
+    """Bind another socket to the listener's address with SO_REUSEPORT. Return None if that is unsupported.
 
-    Linux spreads new connections evenly over such sockets. Processes that only share one take very different
-    numbers, and would fill up one after the other. Elsewhere there is no such socket.
+    Linux spreads new connections evenly over such sockets. Processes that share one socket would receive very
+    uneven numbers of connections.
     """
     if sys.platform != "linux":
         return None
-    beside = socket.socket(listener.family, listener.type)
+    sibling = socket.socket(listener.family, listener.type)
     try:
-        for each in (listener, beside):
-            each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-        beside.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        for sock in (listener, sibling):
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        sibling.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if listener.family == socket.AF_INET6:
-            only = listener.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
-            beside.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, only)
-        beside.bind(listener.getsockname())
+            v6_only = listener.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+            sibling.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, v6_only)
+        sibling.bind(listener.getsockname())
     except OSError:
-        beside.close()
+        sibling.close()
         return None
-    return beside
+    return sibling
 
 
 def open_to(app: ASGIApp, origins: Sequence[str]) -> ASGIApp:
@@ -142,7 +142,7 @@ async def served(
 
 @asynccontextmanager
 async def steady_loop(metrics: Metrics) -> AsyncIterator[None]:
-    """Watch the event loop while the block runs, and keep the garbage collector from stopping it for long."""
+    """Measure event loop lag while the block runs, and tune the garbage collector for short pauses."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLD)
@@ -155,7 +155,7 @@ async def steady_loop(metrics: Metrics) -> AsyncIterator[None]:
 
 
 def connections_of(http: Http | None, metrics: Metrics) -> Connections:
-    """The connections of a server, limited by the settings of the API and by the open-file limit."""
+    """Create a server's connection tracker, with limits from `http` and the open-file limit."""
     if http is None:
         return Connections(ConnectionLimits.of_files(file_limit()), metrics)
     return Connections(
@@ -174,7 +174,7 @@ def uncancel() -> None:
 
 
 def server_config(app: ASGIApp, backlog: int, connections: Connections) -> uvicorn.Config:
-    """How Uvicorn serves an app; the benchmarks serve theirs the same way."""
+    """Return the Uvicorn configuration for an app. The benchmarks use it too."""
     return uvicorn.Config(
         app,
         http=protocol_of(connections),

@@ -1,4 +1,4 @@
-"""Whether a master key is the one that data of earlier versions was made with. They left no mark of it."""
+"""Verifies the master key by trial decryption, for data of older versions that stored no fingerprint."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ SELECT organizer, id, sealed FROM members WHERE sealed <> x'' ORDER BY created_m
 """
 
 
-def could_be_its_key(directory: Path, master: bytes) -> bool:
-    """Whether the key opens anything that was encrypted under one, or nothing was."""
+def could_be_its_key(directory: Path, master_key: bytes) -> bool:
+    """Return whether the key decrypts any stored secret or member, or there is nothing to decrypt."""
     secrets = rows_of(directory / "outreach.db", OutreachFile.kind, "secrets", _SECRETS)
     members = rows_of(directory / "members.db", MembersFile.kind, "members", _MEMBERS)
     if not secrets and not members:
         return True
-    return _opens(derive(master, "outreach"), secrets) or _opens(
-        members_key(derive(master, "links")), members
+    return _opens(derive(master_key, "outreach"), secrets) or _opens(
+        members_key(derive(master_key, "links")), members
     )
 
 

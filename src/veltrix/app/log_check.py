@@ -1,7 +1,7 @@
-"""Checks in registration that log and ledger belong together.
+"""Lets the registration service verify that the log and the ledger belong together.
 
-Otherwise it would accept commands that processing must not decide. Processing checks the same when it takes
-over a partition.
+Without this check it would accept commands that processing must not decide. Processing runs the same check
+when it takes over a partition.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _BOTH: Final = "they do not belong together. Restore both from the same time."
 
 
 class Heads(Protocol):
-    """A ledger, as far as it is compared with the log."""
+    """The part of the ledger interface that `LogCheck` needs."""
 
     async def head(self, partition: int) -> Head | None:
         """The state of a partition."""
@@ -37,11 +37,10 @@ class LogState(Protocol):
     """The state of the log's servers."""
 
     async def check(self) -> None:
-        """Raises `Mismatch` when the log was deleted or replaced since it was opened, and `Unavailable` when
-        a partition does not answer."""
+        """Raise `Mismatch` if the log was deleted or replaced, or `Unavailable` if a partition is down."""
 
     async def shortage(self) -> str:
-        """Why no partition can take records; empty if some may."""
+        """Return the reason why no partition accepts records, or "" if some may."""
 
 
 @dataclass(slots=True)
@@ -53,7 +52,7 @@ class LogCheck:
     feed: Feed | None = None
     state: LogState | None = None
     attempts: int = _ATTEMPTS
-    """How often to look before a log counts as too short: its known end may lag a moment in a cluster."""
+    """Reads of the log's end before it counts as too short. In a cluster, the end may lag briefly."""
     shortage: str = ""
     """Why no partition can take commands, although the log is the right one; empty if some can."""
     halted: dict[int, str] = field(default_factory=dict)
@@ -63,17 +62,17 @@ class LogCheck:
 
     async def check(self) -> None:
         """Check every partition. The state of a partition that cannot be read now stays the same."""
-        gone = await self._log_gone()
+        log_failure = await self._log_gone()
         for partition in range(self.log.identity.partitions):
             try:
-                wrong = gone or await self._wrong(partition)
+                reason = log_failure or await self._wrong(partition)
             except PortError as error:
                 _log.debug("not_compared", partition=partition, error=str(error))
                 continue
-            if wrong and self.halted.get(partition) != wrong:
-                _log.error("partition_halted", partition=partition, error=wrong)
-                self.halted[partition] = wrong
-            elif not wrong and self.halted.pop(partition, ""):
+            if reason and self.halted.get(partition) != reason:
+                _log.error("partition_halted", partition=partition, error=reason)
+                self.halted[partition] = reason
+            elif not reason and self.halted.pop(partition, ""):
                 _log.info("partition_sound_again", partition=partition)
 
     async def run(self) -> None:
@@ -83,7 +82,9 @@ class LogCheck:
             await self.check()
 
     async def _log_gone(self) -> str:
-        """Why no partition can be used any more. What was compared before would not show it."""
+        """Update `shortage`, and return an error if the log was deleted or replaced (cached checks miss
+        it).
+        """
         if self.state is None:
             return ""
         shortage = ""
@@ -98,7 +99,7 @@ class LogCheck:
         return ""
 
     async def _wrong(self, partition: int) -> str:
-        """Why a partition must not be used; empty if it may be used."""
+        """Return the reason why the partition must not be used, or ""."""
         head = await self.queries.head(partition)
         if head is None:
             return ""
@@ -119,60 +120,63 @@ class LogCheck:
             return str(error)
 
     async def _log_too_short(self, head: Head) -> str:
-        """The log is shorter than the ledger."""
-        high = self._ends.get(head.partition, 0)  # a log only grows
-        if head.next_offset <= high:
+        """Return an error message if the log ends before the ledger's offset, otherwise ""."""
+        end_offset = self._ends.get(head.partition, 0)  # a log only grows
+        if head.next_offset <= end_offset:
             return ""
         for attempt in range(self.attempts):
             if attempt:
                 await asyncio.sleep(_RETRY_S)
-            _, high = await self.log.bounds(head.partition)
-            if head.next_offset <= high:
-                self._ends[head.partition] = high
+            _, end_offset = await self.log.bounds(head.partition)
+            if head.next_offset <= end_offset:
+                self._ends[head.partition] = end_offset
                 return ""
         return (
             f"partition {head.partition}: the ledger is at offset {head.next_offset}, but the log ends at "
-            f"{high}; {_BOTH}"
+            f"{end_offset}; {_BOTH}"
         )
 
     async def _published_ahead(self, head: Head) -> str:
-        """Published facts that the ledger lacks: it was restored from an old backup. Checked once a term."""
+        """Return an error message if the ledger lacks published facts. Checked once per ownership term."""
         if self.feed is None:
             return ""
         partition = head.partition
-        known = self._feed_checked.get(partition)
-        if known is not None and known[0] == head.term:
-            return known[1]
+        cached = self._feed_checked.get(partition)
+        if cached is not None and cached[0] == head.term:
+            return cached[1]
         published = await self.feed.last_seq(partition)
-        now = await self.queries.head(
+        current_head = await self.queries.head(
             partition
-        )  # read after it: facts are committed before they are published
-        wrong = ""
-        if now is not None and published >= now.next_seq:
-            wrong = (
+        )  # read last: facts are committed before they are published
+        reason = ""
+        if current_head is not None and published >= current_head.next_seq:
+            reason = (
                 f"partition {partition}: fact {published} was published, but the ledger ends at fact "
-                f"{now.next_seq - 1}: it was restored from an older backup. Stop all services and run: "
-                "veltrix restore"
+                f"{current_head.next_seq - 1}: it was restored from an older backup. "
+                "Stop all services and run: veltrix restore"
             )
-        self._feed_checked[partition] = (head.term, wrong)
-        return wrong
+        self._feed_checked[partition] = (head.term, reason)
+        return reason
 
     async def _record_differs(self, head: Head) -> str:
-        """The last decided record differs. Checked once per term: later records build on it."""
+        """Return an error message if the last decided record differs from the log's.
+
+        Checked once per term.
+        """
         partition = head.partition
-        known = self._compared.get(partition)
+        cached = self._compared.get(partition)
         if not head.last_hash:  # no record of this log is decided
             return ""
-        if known is not None and known[0] == head.term:
-            return known[1]
+        if cached is not None and cached[0] == head.term:
+            return cached[1]
         records = await self.log.read(partition, head.next_offset - 1, 1, limits.READ_WAIT_S)
         if not records:
             return ""
-        wrong = ""
+        reason = ""
         if record_hash(records[0].value) != head.last_hash:
-            wrong = (
+            reason = (
                 f"partition {partition}: record {head.next_offset - 1} of the log is not the one that was "
                 f"decided; {_BOTH}"
             )
-        self._compared[partition] = (head.term, wrong)
-        return wrong
+        self._compared[partition] = (head.term, reason)
+        return reason

@@ -1,4 +1,4 @@
-"""Puts notification together for one machine, in the deciding process or in one of its own."""
+"""Builds the notification service of a single machine, in the main process or in a child process."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from veltrix.records.withheld_mails import WithheldMailStore
 
 @dataclass(frozen=True, slots=True)
 class NoticePorts:
-    """What notification works on."""
+    """The dependencies of the notification service."""
 
     notices: SqliteNotices
     queries: Queries
@@ -55,7 +55,7 @@ def notification_of(
     tracer: Tracer,
     stack: AsyncExitStack,
 ) -> NotificationService:
-    """The service. `held` returns how many requests wait for a decision: they go first."""
+    """Build the service. `held` counts the requests awaiting a decision, which have priority over mail."""
     throttle = MailThrottle(ports.clock, held, config.notification.rush_delay_s)
     brandings = BrandingStore(ports.documents, ports.signer, ports.entropy, ports.clock)
     attachments = InvoiceAttachments(

@@ -35,13 +35,13 @@ def secret_key(config: Config) -> bytes:
 
 
 def destinations_of(config: Config) -> WebhookDestinations:
-    """Checks webhook URLs against the configured networks."""
+    """Return a validator of webhook URLs for the configured networks."""
     return WebhookDestinations(config.webhooks.allow_networks)
 
 
 @asynccontextmanager
 async def opened_notification_ports(config: Config) -> AsyncIterator[NotificationPorts]:
-    """The ports for a command; a running platform may use the same stores."""
+    """Open the ports for a CLI command. A running platform may use the same stores."""
     async with AsyncExitStack() as stack:
         notices: NoticeReads
         if config.clustered:
@@ -63,12 +63,12 @@ async def opened_notification_ports(config: Config) -> AsyncIterator[Notificatio
 
 
 def poster_of(config: Config) -> WebhookPoster:
-    """Sends webhooks to allowed destinations only."""
+    """Return a webhook sender that is restricted to the allowed destinations."""
     return WebhookPoster(config.webhooks.allow_networks, route_of(config))
 
 
 def mail_servers_of(config: Config, stack: AsyncExitStack) -> AccountServers:
-    """Connects to organizers' mail servers, where webhooks may go."""
+    """Return a client for organizers' mail servers, with the same network restrictions as webhooks."""
     sockets = GuardedSockets(config.webhooks.allow_networks)
     servers = AccountServers(sockets.connect, microsoft_login(config))
     stack.push_async_callback(sockets.close)
@@ -77,7 +77,7 @@ def mail_servers_of(config: Config, stack: AsyncExitStack) -> AccountServers:
 
 
 class NoticeReads(Deliveries, ActionProgress, Protocol):
-    """What registration reads in the store of notices."""
+    """The parts of the notice store that the registration service reads."""
 
 
 def notification_ports_of(
@@ -87,7 +87,7 @@ def notification_ports_of(
     notices: NoticeReads,
     stack: AsyncExitStack,
 ) -> NotificationPorts:
-    """The ports for the registration service. `settings` are notification's, for template previews."""
+    """Build the notification ports of the registration service. Template previews use `settings`."""
     from veltrix.notification.mail.built_in_texts import built_in_texts
     from veltrix.notification.mail.previews import TemplatePreviews
 

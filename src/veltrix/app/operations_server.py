@@ -40,7 +40,7 @@ class Status:
     api: ASGIApp | None = None
 
     def read(self) -> dict[str, bool]:
-        """Each check with its result."""
+        """Run the life cycle and readiness checks, and return their results by name."""
         return {
             "started": self.state is not State.STARTING,
             "not_stopping": self.state is not State.STOPPING,
@@ -49,7 +49,6 @@ class Status:
 
 
 def read(checks: Mapping[str, Callable[[], bool]]) -> dict[str, bool]:
-    """Each check with its result."""
     return {name: check() for name, check in checks.items()}
 
 
@@ -61,11 +60,10 @@ class OperationsApp:
         self._metrics = metrics
 
     def enter(self, status: Status) -> None:
-        """Answer according to this status from now on."""
         self._status = status
 
     def readiness(self) -> dict[str, bool]:
-        """Each check of the current status with its result."""
+        """Return the results of the current readiness checks by name."""
         return self._status.read()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -90,7 +88,7 @@ class OperationsApp:
         if path == "/readyz":
             checks = self._status.read()
             ready = is_ready(checks)
-            problems = [asdict(one) for one in diagnosed(checks, self._status.diagnose())]
+            problems = [asdict(problem) for problem in diagnosed(checks, self._status.diagnose())]
             document = {"status": "ready" if ready else "not_ready", "checks": checks, "problems": problems}
             return 200 if ready else 503, _json(document), [_JSON]
         if path == "/metrics":

@@ -1,6 +1,6 @@
-"""Searches people in a process of its own, so that registrations do not wait for it.
+"""Runs people searches and event reports in a child process, so that they do not delay registrations.
 
-The process starts with the first search and ends with this one. Questions and answers are lines of JSON.
+The child starts on the first request and exits with its parent. Requests and replies are lines of JSON.
 """
 
 from __future__ import annotations
@@ -42,8 +42,10 @@ _QUESTION_MAX_BYTES: Final = 1024 * 1024
 
 
 class _Question(msgspec.Struct):
-    """A search, what to count, or the event whose totals or payments are wanted: `limit` of these after the
-    first `offset`."""
+    """A request to the child. One of the first five fields is set; those ending in `_of` hold an event id.
+
+    `offset` and `limit` select a page of payments.
+    """
 
     query: PeopleQuery | None = None
     totals_of: str = ""
@@ -64,7 +66,7 @@ class _Reply(msgspec.Struct):
 
 
 class PeopleSearchProcess:
-    """Asks the process. One search at a time; others wait."""
+    """Client for the search process. It sends one request at a time, and its methods raise `Unavailable`."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
@@ -72,61 +74,59 @@ class PeopleSearchProcess:
         self._process: asyncio.subprocess.Process | None = None
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        """Search. Raises `Unavailable`."""
         reply = await self._answer(_Question(query))
         assert reply.found is not None, "a search was asked for"
         return reply.found
 
     async def totals(self, event: str) -> Totals:
-        """Count an event's registrations. Raises `Unavailable`."""
+        """Count an event's registrations."""
         reply = await self._answer(_Question(totals_of=event))
         assert reply.totals is not None, "totals were asked for"
         return reply.totals
 
     async def counts(self, query: ReportQuery) -> Counts:
-        """Count an event's sales and answers. Raises `Unavailable`."""
+        """Count an event's sales and form answers."""
         reply = await self._answer(_Question(report=query))
-        assert reply.counts is not None, "they were asked for"
+        assert reply.counts is not None, "counts were requested"
         return reply.counts
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """Read payments. Raises `Unavailable`."""
+        """Return a page of an event's payments."""
         reply = await self._answer(_Question(money_of=event, offset=offset, limit=limit))
         assert reply.money is not None, "payments were asked for"
         return reply.money
 
     async def guest_list(self, event: str) -> GuestList:
-        """Raises `Unavailable`."""
         reply = await self._answer(_Question(guests_of=event))
-        assert reply.guests is not None, "it was asked for"
+        assert reply.guests is not None, "the guest list was requested"
         return reply.guests
 
     async def close(self) -> None:
         """End the process."""
         await self._end()
 
-    async def _answer(self, question: _Question) -> _Reply:
+    async def _answer(self, request: _Question) -> _Reply:
         async with self._turn:
             try:
                 async with asyncio.timeout(limits.SEARCH_TIMEOUT_S):
-                    line = await self._ask(msgspec.json.encode(question) + b"\n")
+                    line = await self._ask(msgspec.json.encode(request) + b"\n")
                 reply = msgspec.json.decode(line, type=_Reply)
             except (OSError, TimeoutError, ValueError) as error:
                 await self._end()
                 raise Unavailable(f"people cannot be searched: {type(error).__name__}") from error
             except BaseException:
-                await self._end()  # its answer would be taken for that of the next question
+                await self._end()  # a late reply would be mistaken for the next request's
                 raise
         if reply.error:
             raise Unavailable(f"people cannot be searched: {reply.error}")
         return reply
 
-    async def _ask(self, question: bytes) -> bytes:
+    async def _ask(self, request: bytes) -> bytes:
         if self._process is None or self._process.returncode is not None:
             self._process = await self._start()
         process = self._process
-        assert process.stdin is not None and process.stdout is not None, "both were asked for"
-        process.stdin.write(question)
+        assert process.stdin is not None and process.stdout is not None, "both are pipes"
+        process.stdin.write(request)
         await process.stdin.drain()
         return await process.stdout.readline()
 
@@ -139,7 +139,7 @@ class PeopleSearchProcess:
             limit=limits.SEARCH_ANSWER_MAX_BYTES,
             start_new_session=True,  # Ctrl-C is for the platform, which then ends this process
         )
-        assert process.stdin is not None, "it was asked for"
+        assert process.stdin is not None, "stdin is a pipe"
         settings = pickle.dumps(self._config)
         process.stdin.write(len(settings).to_bytes(_LENGTH_BYTES, "big") + settings)
         return process
@@ -152,14 +152,14 @@ class PeopleSearchProcess:
 
 
 def people_search(config: Config, stack: AsyncExitStack) -> PeopleSearchProcess:
-    """The search of a platform; `stack` ends its process."""
+    """Create the search client. `stack` stops its process."""
     search = PeopleSearchProcess(config)
     stack.push_async_callback(search.close)
     return search
 
 
 async def _answer_all() -> None:
-    """Answer questions until the platform ends."""
+    """Handle requests from standard input until the parent closes it."""
     settings = _exactly(int.from_bytes(_exactly(_LENGTH_BYTES), "big"))
     config: Config = pickle.loads(settings)  # noqa: S301 - written by the platform that started this process
     loop = asyncio.get_running_loop()
@@ -168,36 +168,36 @@ async def _answer_all() -> None:
     async with AsyncExitStack() as stack:
         index = PeopleIndex(*await _sources(config, stack))
         stack.push_async_callback(index.close)
-        while question := await reader.readline():
+        while request := await reader.readline():
             try:
-                reply = await _reply(index, msgspec.json.decode(question, type=_Question))
+                reply = await _reply(index, msgspec.json.decode(request, type=_Question))
             except PortError as error:
                 reply = _Reply(error=str(error))
             sys.stdout.buffer.write(msgspec.json.encode(reply) + b"\n")
             sys.stdout.buffer.flush()
 
 
-async def _reply(index: PeopleIndex, question: _Question) -> _Reply:
-    if question.query is not None:
-        return _Reply(await index.find(question.query))
-    if question.report is not None:
-        return _Reply(counts=await index.counts(question.report))
-    if question.guests_of:
-        return _Reply(guests=await index.guest_list(question.guests_of))
-    if question.money_of:
-        return _Reply(money=await index.money(question.money_of, question.offset, question.limit))
-    return _Reply(totals=await index.totals(question.totals_of))
+async def _reply(index: PeopleIndex, request: _Question) -> _Reply:
+    if request.query is not None:
+        return _Reply(await index.find(request.query))
+    if request.report is not None:
+        return _Reply(counts=await index.counts(request.report))
+    if request.guests_of:
+        return _Reply(guests=await index.guest_list(request.guests_of))
+    if request.money_of:
+        return _Reply(money=await index.money(request.money_of, request.offset, request.limit))
+    return _Reply(totals=await index.totals(request.totals_of))
 
 
 def _exactly(size: int) -> bytes:
-    """Read so many bytes of standard input. A buffered read would also take the first question."""
-    read = b""
-    while len(read) < size:
-        part = os.read(0, size - len(read))
-        if not part:
+    """Read exactly `size` bytes of standard input. A buffered read could consume the first request."""
+    content = b""
+    while len(content) < size:
+        chunk = os.read(0, size - len(content))
+        if not chunk:
             raise SystemExit(0)
-        read += part
-    return read
+        content += chunk
+    return content
 
 
 async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
@@ -212,13 +212,13 @@ async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vaul
         vault = PostgresVault(await opened_postgres(config, name, REGISTRATION_ROLE, stack, vault=True))
         notes = NoteStore(SqlDocuments(PostgresTables(postgres)), vault, signer, SystemEntropy())
         return PostgresLedger(postgres), vault, notes
-    own = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
-    stack.push_async_callback(own.close)
+    ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
+    stack.push_async_callback(ledger.close)
     keys = await SqliteVault.open(config.data.directory / "vault.db")
     stack.push_async_callback(keys.close)
     documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
     stack.push_async_callback(documents.close)
-    return own, keys, NoteStore(documents, keys, signer, SystemEntropy())
+    return ledger, keys, NoteStore(documents, keys, signer, SystemEntropy())
 
 
 if __name__ == "__main__":

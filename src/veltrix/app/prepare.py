@@ -29,19 +29,19 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
     startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)
     async with AsyncExitStack() as stack:
         etcd = await startup_wait.get("etcd", lambda: opened_etcd(config, stack))
-        done: dict[str, Any] = {"kafka": await startup_wait.get("Kafka", lambda: _topics(config))}
-        done["postgres"] = await startup_wait.get("PostgreSQL", lambda: _databases(config, passwords, roles))
+        steps: dict[str, Any] = {"kafka": await startup_wait.get("Kafka", lambda: _topics(config))}
+        steps["postgres"] = await startup_wait.get("PostgreSQL", lambda: _databases(config, passwords, roles))
         postgres = await Postgres.open(_as_owner(config, passwords, roles, vault=False))
         stack.push_async_callback(postgres.close)
-        done["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
+        steps["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
     key = config.secrets.master_key_file
     missing = not key.exists()
     if missing:
         create_master_key(key)
     else:
         read_master_key(key)
-    done["secrets"] = [f"created {key}: copy it to every machine, and back it up"] if missing else []
-    return done
+    steps["secrets"] = [f"created {key}: copy it to every machine, and back it up"] if missing else []
+    return steps
 
 
 async def _topics(config: Config) -> list[str]:
@@ -56,15 +56,15 @@ async def _topics(config: Config) -> list[str]:
 
 
 async def _databases(config: Config, passwords: Mapping[str, str], roles: bool) -> list[str]:
-    done: list[str] = []
+    steps: list[str] = []
     platform = postgres_settings(config, _NAME, "postgres")
     vault = postgres_settings(config, _NAME, "postgres", vault=True)
     if roles:
-        done += await create_roles(platform, vault_settings=vault, passwords=passwords)
+        steps += await create_roles(platform, vault_settings=vault, passwords=passwords)
     for is_vault in (False, True):
         owner = _as_owner(config, passwords, roles, vault=is_vault)
-        done += [f"{owner.database}: {step}" for step in await migrate(owner, vault=is_vault)]
-    return done
+        steps += [f"{owner.database}: {step}" for step in await migrate(owner, vault=is_vault)]
+    return steps
 
 
 def _as_owner(config: Config, passwords: Mapping[str, str], roles: bool, *, vault: bool) -> PostgresSettings:
@@ -76,13 +76,13 @@ def _as_owner(config: Config, passwords: Mapping[str, str], roles: bool, *, vaul
 
 async def _fill_etcd(config: Config, etcd: EtcdClient, postgres: Postgres) -> list[str]:
     """Record the epoch, the cluster settings and the log in use."""
-    done = ["epoch 1"] if await etcd.run(prepare_epoch, etcd) else []
+    steps = ["epoch 1"] if await etcd.run(prepare_epoch, etcd) else []
     await SavedSettings(etcd, postgres).reconcile()
     topic_id, generation = await log_of_ledger(postgres)
     log = await KafkaLog.open(kafka_settings(config, _NAME), generation=generation, write=False)
     await log.close()
     if topic_id not in (None, log.identity.topic_id):
         remedy = "No service starts until you restore it or run: veltrix restore --new-log"
-        return [*done, f"the ledger's log {topic_id} was replaced. {remedy}"]
+        return [*steps, f"the ledger's log {topic_id} was replaced. {remedy}"]
     await etcd.run(record_log, etcd, log.identity)
-    return [*done, f"log {log.identity.topic_id}, generation {generation}"]
+    return [*steps, f"log {log.identity.topic_id}, generation {generation}"]

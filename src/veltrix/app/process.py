@@ -51,7 +51,7 @@ def file_limit() -> int | None:
 
 
 def tell_service_manager(state: str) -> None:
-    """Tell systemd that this service is `READY=1`, if it asks (Type=notify); see sd_notify(3)."""
+    """Send a state such as `READY=1` to systemd, if the unit has Type=notify; see sd_notify(3)."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return
@@ -60,7 +60,7 @@ def tell_service_manager(state: str) -> None:
 
 
 def http_processes_of(http: Http) -> int:
-    """How many processes serve HTTP beside the one that decides."""
+    """Return the number of HTTP child processes: as configured, or based on the CPU count."""
     if http.processes is not None:
         return http.processes
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1

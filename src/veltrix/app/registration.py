@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RegistrationPorts(Ports):
-    """What registration works on, with the stores of the console and of notification."""
+    """The dependencies of the registration service, including the console and notification stores."""
 
     members: Members
     notification_settings: NotificationSettingsStore
@@ -55,8 +55,8 @@ def registration_of(
     tracer: Tracer,
     stack: AsyncExitStack,
 ) -> RegistrationService:
-    """The service, which listens on `port`."""
-    # Only here: `veltrix serve` starts faster if it need not load what its HTTP processes load anyway.
+    """Build the registration service for a server that listens on `port`."""
+    # Imported lazily: `veltrix serve` starts faster if only its HTTP processes load these modules.
     from veltrix.server.service import RegistrationService
     from veltrix.server.wiring.foundation import Externals
 
@@ -88,7 +88,10 @@ def registration_of(
 
 
 def _calibrator_of(config: Config) -> CommandCalibrator:
-    """The command gets the settings that a prediction depends on, wherever they came from, and no secrets."""
+    """Build the calibration runner.
+
+    Its subprocess gets the settings that predictions need, and no secrets.
+    """
     settings = {
         "data.directory": config.data.directory,
         "secrets.master_key_file": config.secrets.master_key_file,

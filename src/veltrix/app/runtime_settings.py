@@ -42,13 +42,13 @@ async def following_settings(
     Invalid values are logged and skipped. `applied_version` is called with each version that was applied.
     Closes `settings` at the end.
     """
-    first = asyncio.Event()
+    first_received = asyncio.Event()
     task = asyncio.create_task(
-        _follow(settings, config, apply, applied_version, first), name="cluster-settings"
+        _follow(settings, config, apply, applied_version, first_received), name="cluster-settings"
     )
     try:
         with suppress(TimeoutError):  # etcd is unavailable: start with the configuration
-            await asyncio.wait_for(first.wait(), _FIRST_S)
+            await asyncio.wait_for(first_received.wait(), _FIRST_S)
         yield
     finally:
         task.cancel()
@@ -61,7 +61,7 @@ async def _follow(
     config: Config,
     apply: Callable[[Config], None],
     applied_version: Callable[[int], None],
-    first: asyncio.Event,
+    first_received: asyncio.Event,
 ) -> None:
     applied = config
     async for document in settings.watch():
@@ -74,7 +74,7 @@ async def _follow(
             applied_version(document.version)
         except Exception:  # an error in one version must not block the next
             _log.exception("cluster_settings_failed", version=document.version)
-        first.set()
+        first_received.set()
 
 
 def _overlay(config: Config, document: SettingsDocument) -> Config:

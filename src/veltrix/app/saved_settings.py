@@ -32,14 +32,17 @@ class SavedSettings(EtcdClusterSettings):
         self._newest = SettingsDocument()
 
     async def load(self) -> list[SettingsDocument]:
-        """The saved versions, newest first. Call it before `watch`, which then yields no older version."""
+        """Return the saved versions, newest first.
+
+        Call this before `watch`, so that it yields no older one.
+        """
         rows = await self._tables.read(_HISTORY, limits.SETTINGS_HISTORY_MAX)
         saved = [msgspec.json.decode(document, type=SettingsDocument) for (document,) in rows]
         self._newest = max([self._newest, *saved], key=_version)
         return saved
 
     async def reconcile(self) -> None:
-        """Give each store the newer versions of the other."""
+        """Copy newer versions from PostgreSQL to etcd, and from etcd to PostgreSQL."""
         if saved := await self.load():
             await self.restore(saved)
         for document in reversed(await self.history()):
@@ -47,7 +50,9 @@ class SavedSettings(EtcdClusterSettings):
                 await self._tables.write(_SAVE, document.version, msgspec.json.encode(document))
 
     async def watch(self) -> AsyncIterator[SettingsDocument]:
-        """Never goes back to an older version: an empty etcd would otherwise lift a pin of the rules."""
+        """Yield new settings, but never an older version: an emptied etcd must not unpin the rules
+        version.
+        """
         yielded = None
         async for announced in super().watch():
             self._newest = max(announced, self._newest, key=_version)

@@ -45,7 +45,7 @@ def route_of(config: Config) -> Route:
 
 
 def provider_rates(config: Config) -> dict[str, RateLimit]:
-    """The limits of live accounts, by provider."""
+    """Return the rate limits of live payment accounts, by provider."""
     return {
         "stripe": RateLimit(config.payments.stripe_rate, config.payments.stripe_endpoint_rate),
         "mollie": RateLimit(config.payments.mollie_rate, config.payments.mollie_rate),
@@ -111,7 +111,7 @@ def registration_settings(
 
 
 def passes_of(config: Config) -> tuple[WalletPassFiles | None, WalletPassLinks | None]:
-    """What makes tickets for Apple Wallet and Google Wallet, as far as configured. Raises `Rejected`."""
+    """Return the Apple and Google Wallet pass builders, each None if not configured. Raises `Rejected`."""
     wallet = config.wallet
     apple = google = None
     if wallet.apple_certificate_file is not None and wallet.apple_key_file is not None:
@@ -134,7 +134,7 @@ def _apple_passes(certificates: Path, key: Path) -> WalletPassFiles:
 
 @lru_cache(maxsize=1)
 def _google_passes(issuer: str, account: Path) -> WalletPassLinks:
-    from veltrix.wallets.google import GooglePasses  # likewise
+    from veltrix.wallets.google import GooglePasses  # rarely needed, and slow to import
 
     try:
         return GooglePasses(issuer, account.read_bytes())
@@ -145,12 +145,12 @@ def _google_passes(issuer: str, account: Path) -> WalletPassLinks:
 def _wallets_of(
     config: Config, apple: WalletPassFiles | None
 ) -> tuple[PassPushes | None, PassObjects | None]:
-    """Who is told when a pass changes, if the operator wants passes to change."""
+    """Return the Apple and Google clients that update changed passes, each None if disabled."""
     wallet = config.wallet
     pushes = objects = None
     if wallet.updates and apple is not None:
-        assert wallet.apple_certificate_file is not None, "it makes the passes"
-        assert wallet.apple_key_file is not None, "it signs them"
+        assert wallet.apple_certificate_file is not None, "Apple passes require a certificate"
+        assert wallet.apple_key_file is not None, "Apple passes require a signing key"
         pushes = _pushes(
             wallet.apple_push_url,
             apple.type,
@@ -163,7 +163,7 @@ def _wallets_of(
     return pushes, objects
 
 
-# One for the process: its connections stay when settings are made again.
+# Cached, so that connections survive when the settings are rebuilt.
 @lru_cache(maxsize=1)
 def _pushes(url: str, pass_type: str, certificates: Path, key: Path, route: Route) -> PassPushes:
     return ApplePushes(url, pass_type, certificates, key, route)
@@ -182,7 +182,7 @@ def _private_domains(config: Config) -> tuple[str, ...]:
 
 def notification_config(config: Config, port: int | None, signer: Signer) -> NotificationConfig:
     """Settings of the notification service. `port` is where registration listens (None: as configured)."""
-    sends = config.notification.channel == "smtp"
+    uses_smtp = config.notification.channel == "smtp"
     return NotificationConfig(
         base_url=config.http.url(port),
         sender=config.notification.sender,
@@ -191,7 +191,7 @@ def notification_config(config: Config, port: int | None, signer: Signer) -> Not
         reply_to=config.notification.reply_to,
         bounces=config.notification.bounces,
         lease_s=config.notification.lease_s,
-        in_flight=2 * config.smtp.connections if sends else limits.NOTICE_IN_FLIGHT_MAX,
+        in_flight=2 * config.smtp.connections if uses_smtp else limits.NOTICE_IN_FLIGHT_MAX,
         hold_unknown=config.notification.on_unknown == "hold",
         mail_rate_per_s=config.notification.mails_per_s,
         mail_budget=mail_budget_of(config),
@@ -206,14 +206,14 @@ def mail_budget_of(config: Config) -> MailBudget:
 
 def identity_provider_of(config: Config, clock: Clock) -> IdentityProvider | None:
     """The provider whose accounts members may sign in with, if one is configured."""
-    chosen = config.openid
-    if chosen.issuer is None or chosen.client_id is None or chosen.password is None:
+    openid = config.openid
+    if openid.issuer is None or openid.client_id is None or openid.password is None:
         return None
     from veltrix.adapters.openid import OpenIdProvider  # its HTTP client takes long to import
 
-    tls = None if chosen.ca_file is None else _tls_context(chosen.ca_file, "openid.ca_file")
+    tls = None if openid.ca_file is None else _tls_context(openid.ca_file, "openid.ca_file")
     return OpenIdProvider(
-        chosen.issuer, chosen.client_id, chosen.password.reveal(), chosen.name, clock, tls, route_of(config)
+        openid.issuer, openid.client_id, openid.password.reveal(), openid.name, clock, tls, route_of(config)
     )
 
 

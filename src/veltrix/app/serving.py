@@ -83,7 +83,7 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
 
 
 async def _serve(config: Config, ready: Callable[[Started], None] | None) -> None:
-    check_version()  # before any file is created, like the next two
+    check_version()  # these checks run before any file is created
     data = DataDirectory.of(config)
     data.refuse_incomplete()
     replica = await asyncio.to_thread(checked_replica, config) if config.replica.url else None
@@ -100,7 +100,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         http = HttpProcesses(listener, count, config.data.directory, notices) if count else None
         if http is not None:
             await http.launch()
-        from veltrix.app.embedded import embedded  # takes a second, in which the children load theirs
+        from veltrix.app.embedded import embedded  # slow; overlaps with the children's imports
 
         async with embedded(config, port, http) as platform, upkeep(data.path, replica):
             await platform.start()

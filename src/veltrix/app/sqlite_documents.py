@@ -35,7 +35,7 @@ class SqliteDocuments(SqlDocuments):
         return await super().add(documents)
 
     async def documents(self, selection: Selection, limit: int) -> list[Document]:
-        """The parts of a lost file have no content."""
+        """Return documents, reading file parts from disk. Parts of a missing file have empty content."""
         documents = await super().documents(selection, limit)
         if selection.kind != FILE_PART:
             return documents

@@ -59,27 +59,27 @@ def watch_bounds(
     metrics: Metrics, bounded: Mapping[str, tuple[Callable[[], float], Callable[[], float]]]
 ) -> None:
     """Register gauges for the use and the maximum of each limited resource."""
-    for name, (used, most) in bounded.items():
-        metrics.bound(name, used, most)
+    for name, (used, maximum) in bounded.items():
+        metrics.bound(name, used, maximum)
 
 
 def watch_certificates(metrics: Metrics, config: Config) -> None:
     """Register the expiry times of configured certificates; logs files that cannot be read."""
-    ends: dict[str, float] = {}
+    expiries: dict[str, float] = {}
     for key, path in certificate_files(config):
         try:
-            ends[key] = not_after_s(path)
+            expiries[key] = not_after_s(path)
         except (OSError, ValueError) as error:
             _log.warning("certificate_not_read", setting=key, file=str(path), error=str(error))
-    metrics.certificates(ends)
+    metrics.certificates(expiries)
 
 
 def not_after_s(path: Path) -> float:
     """The earliest expiry time in a certificate file, since the epoch. Raises `OSError` or `ValueError`."""
     from cryptography import x509
 
-    found = x509.load_pem_x509_certificates(path.read_bytes())
-    return min(one.not_valid_after_utc.timestamp() for one in found)
+    certificates = x509.load_pem_x509_certificates(path.read_bytes())
+    return min(certificate.not_valid_after_utc.timestamp() for certificate in certificates)
 
 
 def certificate_files(config: Config) -> Iterator[tuple[str, Path]]:
@@ -96,13 +96,13 @@ def watch_storage(metrics: Metrics, config: Config) -> None:
     directory, spool = config.data.directory, config.notification.spool_directory
 
     def free() -> Mapping[str, float]:
-        found = {}
+        free_bytes = {}
         for name, path in (("data", directory), ("spool", spool)):
             try:
-                found[name] = float(shutil.disk_usage(path).free)
+                free_bytes[name] = float(shutil.disk_usage(path).free)
             except OSError:
                 continue  # it does not exist yet or is unreachable
-        return found
+        return free_bytes
 
     def used() -> Mapping[str, float]:
         sizes: dict[str, float] = {}

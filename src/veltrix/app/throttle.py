@@ -14,8 +14,10 @@ _STEP_S: Final = 0.005
 _STEPS_MAX: Final = 50
 _REQUESTS_STEP_S: Final = 0.05
 CALM_S: Final = 0.2
-"""How long few requests must be open until a rush is over. Many are answered together, and then the next ones
-need a moment to arrive."""
+"""How long the load must stay low before a rush counts as over.
+
+Requests complete in batches, so short lulls are normal.
+"""
 
 
 class MailThrottle:
@@ -29,10 +31,7 @@ class MailThrottle:
         self._last_crowd_s = float("-inf")
 
     async def between(self) -> None:
-        """Call between pieces of work: waits while the event loop is busy, for a second at most.
-
-        A long round of the event loop means that it is busy.
-        """
+        """Pause between units of work while event loop iterations are slow, for up to about a second."""
         now = self._clock.monotonic_s
         for _ in range(_STEPS_MAX):
             began_s = now()
@@ -42,7 +41,7 @@ class MailThrottle:
             await asyncio.sleep(_STEP_S)
 
     async def before_sending(self) -> None:
-        """Call before sending: while many requests are open, waits for up to `most_s`.
+        """Delay sending for up to `most_s` while many requests are open.
 
         After that, mail and requests share the event loop.
         """
@@ -51,8 +50,7 @@ class MailThrottle:
         await self.between()
 
     def requests_first(self) -> bool:
-        """Whether to leave the event loop to the open requests: there are many, and not for longer than
-        `most_s`."""
+        """Return whether requests have priority over mail, as in the first `most_s` of a rush."""
         now_s = self._clock.monotonic_s()
         if self._held() >= limits.CROWD_HELD:
             self._last_crowd_s = now_s

@@ -5,7 +5,7 @@ import sys
 
 def main() -> None:
     """Run the command that the arguments name, and end with its exit code."""
-    if sys.argv[1:] == ["--version"]:  # without all that reads other commands
+    if sys.argv[1:] == ["--version"]:  # fast path that avoids importing the argument parser
         from veltrix.cli.commit import named
 
         sys.stdout.write(f"{named()}\n")

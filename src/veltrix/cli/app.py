@@ -22,7 +22,7 @@ from veltrix.cli.help import Commands
 
 
 class Place(NamedTuple):
-    """The module of a command, the function or the group of commands in it, and what it does."""
+    """A subcommand's module, the name of its function or Typer group there, and its help summary."""
 
     module: str
     name: str
@@ -62,12 +62,12 @@ PLACES: Final = {
         "lab.rehearse", "cluster_app", "Prepare a cluster, change its settings, or run a test cluster here."
     ),
 }
-"""Where each command is."""
+"""The location of each subcommand, by name."""
 
 
 def with_commands(wanted: Container[str]) -> typer.Typer:
-    """The command line with these commands. Of the others it has only what the help page says."""
-    made = typer.Typer(
+    """Build the CLI, importing only the `wanted` commands. The others are placeholders for the help page."""
+    cli = typer.Typer(
         name="veltrix",
         cls=Commands,
         help="Event registration: fair, never oversold, and everyone is notified.",
@@ -77,18 +77,18 @@ def with_commands(wanted: Container[str]) -> typer.Typer:
         rich_markup_mode=None,  # importing rich for help takes 0.15 s
         context_settings={"help_option_names": ["-h", "--help"]},
     )
-    made.callback()(root)
-    for name, place in PLACES.items():
+    cli.callback()(root)
+    for name, location in PLACES.items():
         if name not in wanted:
-            made.command(name, short_help=place.summary)(_elsewhere)
+            cli.command(name, short_help=location.summary)(_elsewhere)
             continue
-        found = getattr(import_module(f"veltrix.cli.{place.module}"), place.name)
-        if isinstance(found, typer.Typer):
-            made.add_typer(found, name=name)
+        command = getattr(import_module(f"veltrix.cli.{location.module}"), location.name)
+        if isinstance(command, typer.Typer):
+            cli.add_typer(command, name=name)
         else:
-            made.command(name, short_help=place.summary)(found)
-    made.command("version")(version)
-    return made
+            cli.command(name, short_help=location.summary)(command)
+    cli.command("version")(version)
+    return cli
 
 
 def _elsewhere() -> None:
@@ -99,7 +99,7 @@ app: typer.Typer
 
 
 def __getattr__(name: str) -> Any:
-    """`app`, once somebody asks for it."""
+    """Build the module attribute `app` on first access."""
     if name != "app":
         raise AttributeError(name)
     globals()["app"] = with_commands(PLACES)
@@ -141,10 +141,10 @@ def run() -> int:
 
     # A command explains its errors itself. Services replace this handler when they configure their log.
     logging.getLogger().addHandler(logging.NullHandler())
-    first = next((word for word in sys.argv[1:] if not word.startswith("-")), "")
-    completes = "_VELTRIX_COMPLETE" in os.environ
+    command_name = next((word for word in sys.argv[1:] if not word.startswith("-")), "")
+    is_completion = "_VELTRIX_COMPLETE" in os.environ
     try:
-        with_commands(PLACES if completes else {first})(prog_name="veltrix")
+        with_commands(PLACES if is_completion else {command_name})(prog_name="veltrix")
     except SystemExit as exit_:
         return (
             exit_.code

@@ -35,8 +35,8 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
         report = run_on_fast_loop(run(config, progress.step))
     seconds = time.monotonic() - started_s
     if as_json:
-        where = ", ".join(config.postgres.hosts) if config.clustered else str(config.data.directory)
-        print_json({**report.to_json(), "data": where, "seconds": round(seconds, 3)})
+        location = ", ".join(config.postgres.hosts) if config.clustered else str(config.data.directory)
+        print_json({**report.to_json(), "data": location, "seconds": round(seconds, 3)})
     else:
         _print(report, seconds)
     raise typer.Exit(ExitCode.OK if report.passed else ExitCode.NEGATIVE)
@@ -83,7 +83,7 @@ def _print(report: AuditReport, seconds: float) -> None:
 
 
 def _claims(report: AuditReport) -> Iterator[str]:
-    """What an audit that passed has shown."""
+    """Yield the statements that a passed audit has verified."""
     yield "the ledger matches the log"
     if report.before_checkpoint:
         yield f"the facts of {report.before_checkpoint:,} decisions from a lost log lead to its checkpoint"

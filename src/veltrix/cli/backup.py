@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
 
 _NICE = 10
-"""A backup runs beside the platform, which comes first."""
+"""The niceness of the backup process, which leaves CPU priority to the running platform."""
 
 
 def backup(

@@ -65,12 +65,12 @@ def cluster() -> None:
 def made_or_new(
     directory: Path,
     profile: ProfileName | None,
-    usual: ProfileName,
+    default_profile: ProfileName,
     hosts: int,
     processing: int = 0,
     services: int = 0,
 ) -> tuple[LocalCluster, str]:
-    """The directory's cluster if it matches, or a new one; and why it has no test hosts."""
+    """Open or create the directory's cluster. Also return the reason if test hosts are unavailable."""
     from veltrix.lab.cluster.local import LocalCluster
     from veltrix.lab.cluster.network import unavailable_reason
     from veltrix.lab.cluster.plan import Profile
@@ -78,10 +78,12 @@ def made_or_new(
 
     if not (directory / "cluster.json").exists():
         return LocalCluster.create(
-            directory, Tools.here(), Profile(profile or usual), hosts, processing, services
+            directory, Tools.here(), Profile(profile or default_profile), hosts, processing, services
         )
-    why = unavailable_reason() if hosts else ""
-    return LocalCluster.open(directory, Tools.here(), profile and profile.value, 0 if why else hosts), why
+    no_hosts_reason = unavailable_reason() if hosts else ""
+    return LocalCluster.open(
+        directory, Tools.here(), profile and profile.value, 0 if no_hosts_reason else hosts
+    ), no_hosts_reason
 
 
 @app.command("up")
@@ -123,16 +125,18 @@ def up(
 
     with told():
         directory = directory.resolve()
-        it, why = made_or_new(directory, profile, ProfileName.SMALL, hosts, services=services)
-        if why:
-            warn(f"No test hosts: {why}. All processes use loopback addresses.")
-        with _steps() as tell:
-            it.up(tell, engines_only=engines)
-            wrong = Monitoring(it).up(tell) if watch and not engines else []
-        shown = it.status()
-    for what in wrong:
-        warn(f"The cluster runs, but {what}")
-    _show(it, shown, as_json)
+        local_cluster, no_hosts_reason = made_or_new(
+            directory, profile, ProfileName.SMALL, hosts, services=services
+        )
+        if no_hosts_reason:
+            warn(f"No test hosts: {no_hosts_reason}. All processes use loopback addresses.")
+        with _steps() as report_step:
+            local_cluster.up(report_step, engines_only=engines)
+            warnings = Monitoring(local_cluster).up(report_step) if watch and not engines else []
+        statuses = local_cluster.status()
+    for message in warnings:
+        warn(f"The cluster runs, but {message}")
+    _show(local_cluster, statuses, as_json)
 
 
 @app.command("down")
@@ -144,12 +148,12 @@ def down(
     """Stop the test cluster. `up` continues with the same data."""
     from veltrix.lab.cluster.monitoring import Monitoring
 
-    with _opened(directory) as it:
-        Monitoring(it).down()
-        it.down()
+    with _opened(directory) as local_cluster:
+        Monitoring(local_cluster).down()
+        local_cluster.down()
         if remove:
-            Monitoring(it).remove()
-            it.remove()
+            Monitoring(local_cluster).remove()
+            local_cluster.remove()
     _done(
         as_json,
         {"down": True, "removed": remove},
@@ -160,10 +164,12 @@ def down(
 @app.command("status")
 def status(directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Show all processes with their state and role. Exit code 1 unless all are ready."""
-    with _opened(directory) as it:
-        shown = it.status()
-    _show(it, shown, as_json)
-    raise typer.Exit(ExitCode.OK if all(one.state == "ready" for one in shown) else ExitCode.NEGATIVE)
+    with _opened(directory) as local_cluster:
+        statuses = local_cluster.status()
+    _show(local_cluster, statuses, as_json)
+    raise typer.Exit(
+        ExitCode.OK if all(process.state == "ready" for process in statuses) else ExitCode.NEGATIVE
+    )
 
 
 @app.command("kill")
@@ -178,39 +184,39 @@ def kill(
     """Kill processes immediately (SIGKILL). `up` or `restart` starts them again."""
     from veltrix.ops.cluster_files.topology import Kind
 
-    def end(it: LocalCluster, nodes: Sequence[Node]) -> None:
+    def kill_nodes(local_cluster: LocalCluster, nodes: Sequence[Node]) -> None:
         if not server:
-            it.kill(nodes)
+            local_cluster.kill(nodes)
             return
         for node in nodes:
             if node.kind is not Kind.POSTGRES:
                 raise typer.BadParameter(f"{node.name} is not a PostgreSQL node", param_hint="--server")
-            it.kill_server(node)
+            local_cluster.kill_server(node)
 
-    _apply_to(names, directory, as_json, "killed", end)
+    _apply_to(names, directory, as_json, "killed", kill_nodes)
 
 
 @app.command("pause")
 def pause(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Suspend processes (SIGSTOP) until `resume`."""
-    _apply_to(names, directory, as_json, "paused", lambda it, nodes: it.pause(nodes))
+    _apply_to(names, directory, as_json, "paused", lambda local_cluster, nodes: local_cluster.pause(nodes))
 
 
 @app.command("resume")
 def resume(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Continue suspended processes."""
-    _apply_to(names, directory, as_json, "resumed", lambda it, nodes: it.resume(nodes))
+    _apply_to(names, directory, as_json, "resumed", lambda local_cluster, nodes: local_cluster.resume(nodes))
 
 
 @app.command("restart")
 def restart(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Restart processes and wait until they are ready."""
 
-    def again(it: LocalCluster, nodes: Sequence[Node]) -> None:
-        with _steps() as tell:
-            it.restart(nodes, tell)
+    def restart_nodes(local_cluster: LocalCluster, nodes: Sequence[Node]) -> None:
+        with _steps() as report_step:
+            local_cluster.restart(nodes, report_step)
 
-    _apply_to(names, directory, as_json, "restarted", again)
+    _apply_to(names, directory, as_json, "restarted", restart_nodes)
 
 
 @app.command("cut")
@@ -226,10 +232,14 @@ def cut(
 
     if one_way and mute:
         raise typer.BadParameter("without either option, both directions are cut", param_hint="--mute")
-    way = Direction.TO if one_way else Direction.FROM if mute else Direction.BOTH
-    with _opened(directory) as it:
-        it.cut(host, way)
-    _done(as_json, {"host": host, "network": "cut", "lost": way.value}, f"{host} is cut off ({way.value}).")
+    direction = Direction.TO if one_way else Direction.FROM if mute else Direction.BOTH
+    with _opened(directory) as local_cluster:
+        local_cluster.cut(host, direction)
+    _done(
+        as_json,
+        {"host": host, "network": "cut", "lost": direction.value},
+        f"{host} is cut off ({direction.value}).",
+    )
 
 
 @app.command("delay")
@@ -242,8 +252,8 @@ def delay(
     as_json: Json = False,
 ) -> None:
     """Delay all traffic of a test host."""
-    with _opened(directory) as it:
-        it.delay(host, milliseconds)
+    with _opened(directory) as local_cluster:
+        local_cluster.delay(host, milliseconds)
     _done(
         as_json,
         {"host": host, "network": "delayed", "delay_ms": milliseconds},
@@ -260,9 +270,9 @@ def heal(
     as_json: Json = False,
 ) -> None:
     """End disconnections and delays."""
-    with _opened(directory) as it:
-        it.heal(hosts or [])
-        healed = hosts or [host.name for host in it.plan.hosts]
+    with _opened(directory) as local_cluster:
+        local_cluster.heal(hosts or [])
+        healed = hosts or [host.name for host in local_cluster.plan.hosts]
     _done(as_json, {"healed": healed}, f"Healed: {', '.join(healed)}.")
 
 
@@ -295,54 +305,56 @@ def _opened(directory: Path) -> Iterator[LocalCluster]:
 
 @contextmanager
 def _steps() -> Iterator[Callable[[str, int, int], None]]:
-    """Show the current step: on a terminal in place, elsewhere as a line when it has changed."""
+    """Yield a progress callback that updates a status line on a terminal, and otherwise prints new steps."""
     from veltrix.cli.common.output import console, escape
 
     errors = console(stderr=True)
     if errors.is_terminal:
         with errors.status("Starting …") as line:
-            yield lambda what, done, total: line.update(
-                f"[{done}/{total}] {escape(what)}".replace("[", "\\[", 1)
+            yield lambda message, done, total: line.update(
+                f"[{done}/{total}] {escape(message)}".replace("[", "\\[", 1)
             )
         return
     last = ""
 
-    def tell(what: str, done: int, total: int) -> None:
+    def report_step(message: str, done: int, total: int) -> None:
         nonlocal last
-        if what != last:
-            last = what
-            errors.print(f"[{done}/{total}] {what}", markup=False, soft_wrap=True)
+        if message != last:
+            last = message
+            errors.print(f"[{done}/{total}] {message}", markup=False, soft_wrap=True)
 
-    yield tell
+    yield report_step
 
 
 def _apply_to(
     names: Sequence[str],
     directory: Path,
     as_json: bool,
-    word: str,
-    do: Callable[[LocalCluster, Sequence[Node]], None],
+    past_tense: str,
+    action: Callable[[LocalCluster, Sequence[Node]], None],
 ) -> None:
-    """Call `do` with the named processes that run."""
+    """Apply `action` to the named processes and print the result. Only a restart includes stopped ones."""
     from veltrix.lab.cluster.local import ClusterError
 
-    with _opened(directory) as it:
+    with _opened(directory) as local_cluster:
         nodes: list[Node] = []
         for name in names:
             try:
-                nodes += [node for node in it.plan.named(name) if node not in nodes]
+                nodes += [node for node in local_cluster.plan.named(name) if node not in nodes]
             except KeyError:
-                known = ", ".join(node.name for node in it.plan.nodes)
+                known = ", ".join(node.name for node in local_cluster.plan.nodes)
                 raise typer.BadParameter(
                     f"there is no process {name}; there are {known}", param_hint="NAME"
                 ) from None
-        if word != "restarted" and not (nodes := [node for node in nodes if it.processes(node)]):
+        if past_tense != "restarted" and not (
+            nodes := [node for node in nodes if local_cluster.processes(node)]
+        ):
             raise ClusterError(
                 f"{', '.join(names)} is not running", "veltrix cluster up starts missing processes"
             )
-        do(it, nodes)
-    told = [node.name for node in nodes]
-    _done(as_json, {word: told}, f"{word.capitalize()}: {', '.join(told)}.")
+        action(local_cluster, nodes)
+    node_names = [node.name for node in nodes]
+    _done(as_json, {past_tense: node_names}, f"{past_tense.capitalize()}: {', '.join(node_names)}.")
 
 
 def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
@@ -354,26 +366,31 @@ def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
         console().print(text, markup=False, soft_wrap=True)
 
 
-def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
+def _show(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool) -> None:
     """Print all processes."""
     from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
     from veltrix.ops.cluster_files.topology import Kind
 
-    watchers = Monitoring(it).status()
-    doors = [f"http://{node.endpoint('http')}" for node in it.plan.of(Kind.REGISTRATION)]
+    watchers = Monitoring(local_cluster).status()
+    urls = [f"http://{node.endpoint('http')}" for node in local_cluster.plan.of(Kind.REGISTRATION)]
     if as_json:
         print_json(
             {
-                "profile": it.plan.profile.value,
-                "directory": str(it.directory),
-                "configuration": str(it.directory / "veltrix.toml"),
-                "urls": doors,
-                "hosts": [{"name": host.name, "address": host.address} for host in it.plan.hosts],
-                "processes": [_document(it, one) for one in shown],
+                "profile": local_cluster.plan.profile.value,
+                "directory": str(local_cluster.directory),
+                "configuration": str(local_cluster.directory / "veltrix.toml"),
+                "urls": urls,
+                "hosts": [{"name": host.name, "address": host.address} for host in local_cluster.plan.hosts],
+                "processes": [_document(local_cluster, process) for process in statuses],
                 "watchers": [
-                    {"name": one.name, "pid": one.pid, "state": one.state, "url": one.url or None}
-                    for one in watchers
+                    {
+                        "name": process.name,
+                        "pid": process.pid,
+                        "state": process.state,
+                        "url": process.url or None,
+                    }
+                    for process in watchers
                 ],
             }
         )
@@ -386,13 +403,16 @@ def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
     for column in columns:
         table.add_column(column, overflow="fold", no_wrap=column in ("Name", "Pid"))
     colours = {"ready": "green", "starting": "yellow", "paused": "yellow"}
-    for one in shown:
-        ports = ", ".join(f"{name} {port}" for name, port in one.node.ports.items())
+    for process in statuses:
+        ports = ", ".join(f"{name} {port}" for name, port in process.node.ports.items())
         host = " ".join(
-            filter(None, [one.node.host, one.node.address, f"({one.network})" if one.network else ""])
+            filter(
+                None,
+                [process.node.host, process.node.address, f"({process.network})" if process.network else ""],
+            )
         )
-        state = Text(one.state, style=colours.get(one.state, "red"))
-        table.add_row(one.node.name, host, str(one.pid or ""), ports, state, one.role)
+        state = Text(process.state, style=colours.get(process.state, "red"))
+        table.add_row(process.node.name, host, str(process.pid or ""), ports, state, process.role)
     for watcher in watchers:
         state = Text(watcher.state, style=colours.get(watcher.state, "dim"))
         table.add_row(watcher.name, "", str(watcher.pid or ""), watcher.url, state, "watches")
@@ -400,23 +420,25 @@ def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
     from veltrix.cli.common.output import console
 
     console().print(
-        f"\nRegister at {' and '.join(doors)}; logs in {it.directory}/logs", soft_wrap=True, markup=False
+        f"\nRegister at {' and '.join(urls)}; logs in {local_cluster.directory}/logs",
+        soft_wrap=True,
+        markup=False,
     )
 
 
-def _document(it: LocalCluster, one: Status) -> dict[str, Any]:
+def _document(local_cluster: LocalCluster, process: Status) -> dict[str, Any]:
     return {
-        "name": one.node.name,
-        "kind": one.node.kind.value,
-        "host": one.node.host or None,
-        "address": one.node.address,
-        "network": one.network or None,
-        "ports": dict(one.node.ports),
-        "pid": one.pid,
-        "state": one.state,
-        "role": one.role or None,
-        "leader": one.leads,
-        "log": str(it.registry.log(one.node.name)),
+        "name": process.node.name,
+        "kind": process.node.kind.value,
+        "host": process.node.host or None,
+        "address": process.node.address,
+        "network": process.network or None,
+        "ports": dict(process.node.ports),
+        "pid": process.pid,
+        "state": process.state,
+        "role": process.role or None,
+        "leader": process.leads,
+        "log": str(local_cluster.registry.log(process.node.name)),
     }
 
 
@@ -449,11 +471,11 @@ def prepare(
         )
     by_role = read_passwords(passwords) if passwords else {}
     require_extra()
-    done = _run(config, by_role, roles)
+    steps_by_engine = _run(config, by_role, roles)
     if as_json:
-        print_json(done)
+        print_json(steps_by_engine)
         return
-    for engine, steps in done.items():
+    for engine, steps in steps_by_engine.items():
         for step in steps or ["nothing to do"]:
             console().print(f"{engine:<10}{step}", markup=False, soft_wrap=True)
 

@@ -1,4 +1,7 @@
-"""`veltrix cluster settings` and `veltrix cluster epoch`: cluster-wide state in etcd."""
+"""`veltrix cluster settings` and `veltrix cluster epoch`: cluster-wide state in etcd.
+
+A term (epoch and etcd revision) is the fencing token of a partition's owner.
+"""
 
 from __future__ import annotations
 
@@ -114,11 +117,11 @@ def history(file: ConfigFile = None, as_json: Json = False) -> None:
     for column in ("Version", "When", "By", "Values", "Note"):
         table.add_column(column, overflow="fold")
     for document in documents:
-        head = _head(document)
+        metadata = _head(document)
         values = ", ".join(f"{key}={value}" for key, value in document.values.items())
         table.add_row(
             str(document.version),
-            head["changed"],
+            metadata["changed"],
             escape(document.changed_by),
             escape(values),
             escape(document.note),
@@ -188,12 +191,12 @@ def raise_(
     config = configured(file).config
     from veltrix.cli.common.output import print_json, print_text
 
-    async def raise_it(client: EtcdClient) -> int:
+    async def advance_epoch(client: EtcdClient) -> int:
         from veltrix.adapters.etcd import raise_epoch
 
         return await client.run(raise_epoch, client, to, await _reconcile(config, client) or 0)
 
-    raised = _with_etcd(config, raise_it)
+    raised = _with_etcd(config, advance_epoch)
     if as_json:
         print_json({"epoch": raised})
     else:
@@ -299,9 +302,9 @@ def _head(document: SettingsDocument) -> dict[str, Any]:
 def _summary(document: SettingsDocument) -> str:
     if not document.version:
         return "Version 0: no settings were changed; all processes use their configuration."
-    head = _head(document)
+    metadata = _head(document)
     note = f" ({document.note})" if document.note else ""
-    return f"Version {document.version}, set {head['changed']} by {document.changed_by}{note}."
+    return f"Version {document.version}, set {metadata['changed']} by {document.changed_by}{note}."
 
 
 def _with_settings(config: Config, use: Callable[[ClusterSettings], Awaitable[T]]) -> T:
@@ -329,7 +332,9 @@ async def _reconcile(config: Config, client: EtcdClient) -> int | None:
     try:
         async with command_pool(config) as postgres:
             await SavedSettings(client, postgres).reconcile()
-            return max((head.term.epoch for head in await PostgresLedger(postgres).heads()), default=0)
+            return max(
+                (metadata.term.epoch for metadata in await PostgresLedger(postgres).heads()), default=0
+            )
     except PortError as error:
         typer.echo(f"Warning: using only etcd, without the copy in PostgreSQL: {error}", err=True)
         return None

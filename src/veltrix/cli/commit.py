@@ -1,4 +1,4 @@
-"""The commit that this program was made of."""
+"""Finds the version and the Git commit that this program was built from."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from pathlib import Path
 
 
 def named() -> str:
-    """The program with its version, and the commit if it is known."""
+    """Return the program's name and version, with the short commit hash if it is known."""
     from veltrix import __version__  # this reads the package's metadata
 
-    made_of = commit()
-    return f"veltrix {__version__}{f' ({made_of[:8]})' if made_of else ''}"
+    commit_hash = commit()
+    return f"veltrix {__version__}{f' ({commit_hash[:8]})' if commit_hash else ''}"
 
 
 def commit() -> str:
-    """Its hash: from the package, or from the repository that it runs in. Empty if neither says it."""
-    packed = Path(__file__).parents[1] / "commit.txt"
-    if packed.is_file():
-        return packed.read_text("utf-8").strip()
+    """Return the commit hash from the package or from the surrounding Git checkout, or "" if unknown."""
+    commit_file = Path(__file__).parents[1] / "commit.txt"
+    if commit_file.is_file():
+        return commit_file.read_text("utf-8").strip()
     checkout = Path(__file__).parents[3]
     if not (checkout / ".git").exists():
         return ""

@@ -71,8 +71,8 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
         value = f"({derived.replace('`', '')})" if row["value"] is None else _written(row["value"])
         table.add_row(row["key"], escape(value), escape(row["where"] or row["source"]))
     out = console()
-    read = escape(str(loaded.file)) if loaded.file else "none (--config, VELTRIX_CONFIG)"
-    out.print(f"File: {read}", soft_wrap=True)
+    file_label = escape(str(loaded.file)) if loaded.file else "none (--config, VELTRIX_CONFIG)"
+    out.print(f"File: {file_label}", soft_wrap=True)
     print_table(table)
     for remark in loaded.remarks:
         warn(remark)
@@ -155,9 +155,9 @@ def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
             table.add_row(f"[{_COLOURS[finding.level]}]{finding.level}[/]", *map(escape, texts))
         print_table(table)
     counts = Counter(finding.level.value for finding in verdict.findings)
-    told = ", ".join(f"{counts[level]} {level}" for level in _COLOURS if counts[level]) or "no findings"
+    summary = ", ".join(f"{counts[level]} {level}" for level in _COLOURS if counts[level]) or "no findings"
     fit = "fit" if verdict.good else "not fit"
-    print_text(f"The deployment is {fit} for production: {told} ({loaded.file or 'no file'}).")
+    print_text(f"The deployment is {fit} for production: {summary} ({loaded.file or 'no file'}).")
 
 
 @app.command("reference")

@@ -89,6 +89,8 @@ def _verdict(results: list[CheckResult], *, good: bool) -> None:
     from veltrix.cli.common.output import console
 
     counts = Counter(result.state.value for result in results)
-    told = ", ".join(f"{counts[state]} {word}" for state, (_, _, word) in _MARKS.items() if counts[state])
-    said = "The deployment works" if good else "The deployment has problems"
-    console().print(Text(f"\n{said}: {told}.", style="bold green" if good else "bold red"), soft_wrap=True)
+    summary = ", ".join(f"{counts[state]} {word}" for state, (_, _, word) in _MARKS.items() if counts[state])
+    headline = "The deployment works" if good else "The deployment has problems"
+    console().print(
+        Text(f"\n{headline}: {summary}.", style="bold green" if good else "bold red"), soft_wrap=True
+    )

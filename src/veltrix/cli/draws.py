@@ -1,4 +1,4 @@
-"""`veltrix draw`: repeats a draw from its published files."""
+"""`veltrix draw`: verifies a ticket lottery (a draw) by recomputing it from its published files."""
 
 from __future__ import annotations
 

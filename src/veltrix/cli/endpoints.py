@@ -57,21 +57,21 @@ def create(
     """Create an endpoint and print its secret, which is shown only once."""
     check_organizer(organizer)
     config = of_platform(file, data)
-    wish: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "url": url, "kinds": kind or [], "ordered": ordered, "scheme": scheme, "description": description,
     }  # fmt: skip
     if on_unknown is not None:
-        wish["on_unknown"] = on_unknown
+        fields["on_unknown"] = on_unknown
 
-    async def make(ports: NotificationPorts) -> dict[str, Any]:
+    async def create_endpoint(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
         from veltrix.messaging.webhook_endpoints import EndpointIn
 
-        body = request_body(EndpointIn, wish)
-        request = SystemEntropy().token(16).hex()
-        return await _made(_service(ports), await _service(ports).create(organizer, request, "", body))
+        body = request_body(EndpointIn, fields)
+        request_id = SystemEntropy().token(16).hex()
+        return await _made(_service(ports), await _service(ports).create(organizer, request_id, "", body))
 
-    _print_secret(with_notification_ports(config, make), as_json)
+    _print_secret(with_notification_ports(config, create_endpoint), as_json)
 
 
 @app.command("list")
@@ -88,19 +88,19 @@ def list_(
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         endpoints = await ports.notification_settings.endpoints(organizer)
-        shown = await _service(ports).responses(endpoints)
+        responses = await _service(ports).responses(endpoints)
         return [
-            {"organizer": endpoint.organizer, **_plain(each)}
-            for endpoint, each in zip(endpoints, shown, strict=True)
+            {"organizer": endpoint.organizer, **_plain(response)}
+            for endpoint, response in zip(endpoints, responses, strict=True)
         ]
 
-    found = with_notification_ports(config, read) if store_exists(config) else []
+    rows = with_notification_ports(config, read) if store_exists(config) else []
     from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
-        print_json(found)
+        print_json(rows)
         return
-    if not found:
+    if not rows:
         hint = "Create one: veltrix endpoint create --organizer acme https://…"
         console().print(f"No endpoints. {hint}", markup=False, soft_wrap=True)
         return
@@ -110,8 +110,8 @@ def list_(
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Id", "Organizer", "State", "URL"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
-    for each in found:
-        table.add_row(each["id"], each["organizer"], Text(_state(each)), Text(each["url"]))
+    for row in rows:
+        table.add_row(row["id"], row["organizer"], Text(_state(row)), Text(row["url"]))
     print_table(table)
 
 
@@ -144,20 +144,20 @@ def change(
     as_json: Json = False,
 ) -> None:
     """Change the given settings of an endpoint."""
-    given = {
+    options = {
         "url": url, "kinds": kind, "ordered": ordered, "on_unknown": on_unknown, "enabled": enabled,
         "description": description,
     }  # fmt: skip
 
-    async def use(service: EndpointService, found: Endpoint) -> dict[str, Any]:
+    async def apply_change(service: EndpointService, stored: Endpoint) -> dict[str, Any]:
         from veltrix.messaging.webhook_endpoints import EndpointChange
 
-        wish = request_body(
-            EndpointChange, {name: value for name, value in given.items() if value is not None}
+        body = request_body(
+            EndpointChange, {name: value for name, value in options.items() if value is not None}
         )
-        return await _shown(service, await service.change(found, wish))
+        return await _shown(service, await service.change(stored, body))
 
-    _print(_on_endpoint(endpoint, file, data, use))
+    _print(_on_endpoint(endpoint, file, data, apply_change))
 
 
 @app.command("delete")
@@ -166,13 +166,15 @@ def delete(
 ) -> None:
     """Delete an endpoint and its secrets. Pending webhooks are not sent."""
 
-    async def use(service: EndpointService, found: Endpoint) -> dict[str, Any]:
+    async def delete_endpoint(service: EndpointService, stored: Endpoint) -> dict[str, Any]:
         return {
-            "id": found.id,
-            "deleted": await service.notification_ports.notification_settings.remove_endpoint(found.id),
+            "id": stored.id,
+            "deleted": await service.notification_ports.notification_settings.remove_endpoint(stored.id),
         }
 
-    _print(_on_endpoint(endpoint, file, data, use), as_json, f"Deleted {endpoint} and its secrets.")
+    _print(
+        _on_endpoint(endpoint, file, data, delete_endpoint), as_json, f"Deleted {endpoint} and its secrets."
+    )
 
 
 @app.command("rotate")
@@ -193,25 +195,27 @@ def rotate(
         raise typer.BadParameter(f"{error}; write it like '1 d' or '2 h'", param_hint="--overlap") from None
     config = of_platform(file, data)
 
-    async def make(ports: NotificationPorts) -> dict[str, Any]:
+    async def rotate_secret(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
         from veltrix.messaging.webhook_endpoints import RotateBody
 
         body = request_body(RotateBody, {"overlap_s": overlap_s} | ({"scheme": scheme} if scheme else {}))
         service = _service(ports)
-        found = await _found(ports, endpoint)
-        return await _made(service, await service.rotate(found, SystemEntropy().token(16).hex(), body))
+        stored = await _found(ports, endpoint)
+        return await _made(service, await service.rotate(stored, SystemEntropy().token(16).hex(), body))
 
-    _print_secret(with_notification_ports(config, make), as_json)
+    _print_secret(with_notification_ports(config, rotate_secret), as_json)
 
 
 @app.command("ping")
 def ping(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """Send a test webhook."""
-    made = _on_endpoint(
-        endpoint, file, data, lambda service, found: _request(service, found, AdminActionKind.PING)
+    result = _on_endpoint(
+        endpoint, file, data, lambda service, stored: _request(service, stored, AdminActionKind.PING)
     )
-    _print(made, as_json, f"A test will be sent. See its result:\n\n  veltrix notice show {made['notice']}")
+    _print(
+        result, as_json, f"A test will be sent. See its result:\n\n  veltrix notice show {result['notice']}"
+    )
 
 
 @app.command("enable")
@@ -219,11 +223,11 @@ def enable(
     endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
 ) -> None:
     """Re-enable a disabled or paused endpoint."""
-    made = _on_endpoint(
-        endpoint, file, data, lambda service, found: _request(service, found, AdminActionKind.ENABLE)
+    result = _on_endpoint(
+        endpoint, file, data, lambda service, stored: _request(service, stored, AdminActionKind.ENABLE)
     )
-    again = f"veltrix notice replay --status dead --endpoint {endpoint}"
-    _print(made, as_json, f"The endpoint is enabled. Send failed webhooks again:\n\n  {again}")
+    replay_command = f"veltrix notice replay --status dead --endpoint {endpoint}"
+    _print(result, as_json, f"The endpoint is enabled. Send failed webhooks again:\n\n  {replay_command}")
 
 
 async def _request(service: EndpointService, endpoint: Endpoint, kind: AdminActionKind) -> dict[str, Any]:
@@ -236,7 +240,7 @@ def _on_endpoint(
     data: str | None,
     use: Callable[[EndpointService, Endpoint], Awaitable[dict[str, Any]]],
 ) -> dict[str, Any]:
-    """Call `use` with an endpoint."""
+    """Look up the endpoint with the id `name`, and return the result of calling `use` on it."""
     config = of_platform(file, data)
 
     async def main(ports: NotificationPorts) -> dict[str, Any]:
@@ -245,12 +249,12 @@ def _on_endpoint(
     return with_notification_ports(config, main)
 
 
-def _print(made: dict[str, Any], as_json: bool = True, text: str = "") -> None:
+def _print(result: dict[str, Any], as_json: bool = True, text: str = "") -> None:
     """Print the result as JSON or as text."""
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
-        print_json(made)
+        print_json(result)
     else:
         print_text(text)
 
@@ -258,10 +262,10 @@ def _print(made: dict[str, Any], as_json: bool = True, text: str = "") -> None:
 async def _found(ports: NotificationPorts, name: str) -> Endpoint:
     from veltrix.web.problems import Problem
 
-    found = await ports.notification_settings.endpoint(name)
-    if found is None:
+    endpoint = await ports.notification_settings.endpoint(name)
+    if endpoint is None:
         raise Problem("unknown_endpoint")
-    return found
+    return endpoint
 
 
 def _service(ports: NotificationPorts) -> EndpointService:
@@ -275,22 +279,22 @@ async def _shown(service: EndpointService, endpoint: Endpoint) -> dict[str, Any]
     return _plain((await service.responses([endpoint]))[0])
 
 
-async def _made(service: EndpointService, made: EndpointWithSecret) -> dict[str, Any]:
-    return {"endpoint": await _shown(service, made.endpoint), "secret": made.secret}
+async def _made(service: EndpointService, result: EndpointWithSecret) -> dict[str, Any]:
+    return {"endpoint": await _shown(service, result.endpoint), "secret": result.secret}
 
 
-def _state(shown: dict[str, Any]) -> str:
-    """The state in words instead of those of a circuit breaker."""
-    contact = shown["contact"]
-    if not shown["enabled"]:
+def _state(endpoint: dict[str, Any]) -> str:
+    """Describe the endpoint's circuit breaker state in plain words."""
+    breaker = endpoint["contact"]
+    if not endpoint["enabled"]:
         return "switched off"
     state = {
         "closed": "in use",
-        "open": f"paused until {(contact['retry_at'] or '')[:16]}",
+        "open": f"paused until {(breaker['retry_at'] or '')[:16]}",
         "half_open": "being tested",
         "disabled": "disabled",
-    }[contact["state"]]
-    return f"{state}: {contact['why']}" if contact["why"] else state
+    }[breaker["state"]]
+    return f"{state}: {breaker['why']}" if breaker["why"] else state
 
 
 def _plain(value: Any) -> dict[str, Any]:
@@ -300,17 +304,19 @@ def _plain(value: Any) -> dict[str, Any]:
     return plain
 
 
-def _print_secret(made: dict[str, Any], as_json: bool) -> None:
+def _print_secret(result: dict[str, Any], as_json: bool) -> None:
     """Print the secret on its own line, and the next step."""
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
-        print_json(made)
+        print_json(result)
         return
     from rich.text import Text
 
     out = console()
-    out.print(Text(f"Secret to verify the webhooks of endpoint {made['endpoint']['id']}:\n"), soft_wrap=True)
-    out.print(Text(f"  {made['secret']}", style="bold"), soft_wrap=True)
+    out.print(
+        Text(f"Secret to verify the webhooks of endpoint {result['endpoint']['id']}:\n"), soft_wrap=True
+    )
+    out.print(Text(f"  {result['secret']}", style="bold"), soft_wrap=True)
     out.print("\nSave it now: it is not shown again. Send a test:\n", soft_wrap=True)
-    out.print(Text(f"  veltrix endpoint ping {made['endpoint']['id']}"), soft_wrap=True)
+    out.print(Text(f"  veltrix endpoint ping {result['endpoint']['id']}"), soft_wrap=True)

@@ -71,10 +71,10 @@ def _events(config: Config, organizer: str | None) -> list[EventView]:
     from veltrix.ops.stores import opened_paths
 
     async def read() -> list[EventView]:
-        found: list[EventView] = []
+        views: list[EventView] = []
         async with opened_paths(config) as (_, queries, _, _):
             for name in [organizer] if organizer else await queries.organizers(_PAGE):
-                found += [view async for view in all_events(queries, name)]
-        return found
+                views += [view async for view in all_events(queries, name)]
+        return views
 
-    return sorted(asyncio.run(read()), key=lambda each: (each.event.organizer, each.event.spec.starts_ms()))
+    return sorted(asyncio.run(read()), key=lambda view: (view.event.organizer, view.event.spec.starts_ms()))

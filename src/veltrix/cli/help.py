@@ -1,4 +1,4 @@
-"""The help pages: commands by what they are for, and an example for each."""
+"""Formats the help pages: groups commands by purpose, and adds usage examples."""
 
 from __future__ import annotations
 
@@ -78,13 +78,13 @@ class Commands(TyperGroup):
     """The commands of `veltrix`, in groups."""
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """List each group, with whole descriptions."""
+        """List the commands by group, without truncating their descriptions."""
         for title, names in GROUPS.items():
             with formatter.section(title):
                 formatter.write_dl([(name, self.commands[name].get_short_help_str(200)) for name in names])
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        """The command, whose help ends with an example."""
+        """Return the command, with an example appended to its help."""
         command = super().get_command(ctx, cmd_name)
         if command is not None:
             _exemplify(command, cmd_name)
@@ -94,5 +94,5 @@ class Commands(TyperGroup):
 def _exemplify(command: Any, path: str) -> None:
     if example := EXAMPLES.get(path):
         command.epilog = f"\b\nExample:\n  {example}"
-    for name, below in getattr(command, "commands", {}).items():
-        _exemplify(below, f"{path} {name}")
+    for name, subcommand in getattr(command, "commands", {}).items():
+        _exemplify(subcommand, f"{path} {name}")

@@ -26,7 +26,7 @@ app = typer.Typer(help="Manage API keys.", no_args_is_help=True)
 
 
 def check_organizer(organizer: str) -> None:
-    """Refuse a name that no organizer can have."""
+    """Raise a usage error for an invalid organizer name."""
     if not ORGANIZER.fullmatch(organizer):
         raise typer.BadParameter(
             f"{organizer!r} is not a valid organizer name; use up to 64 lower-case letters, digits and "
@@ -68,19 +68,19 @@ def create(
 
         print_json({**_shown(stored), "key": key})
     else:
-        where = f" --config {file}" if file else ""
-        _print_key(stored, key, running_at(config)[1], where + (f" --data {data}" if data else ""))
+        store_options = f" --config {file}" if file else ""
+        _print_key(stored, key, running_at(config)[1], store_options + (f" --data {data}" if data else ""))
 
 
-def _print_key(stored: ApiKey, key: str, url: str, where: str) -> None:
-    """Print the key on its own line, and the next steps. `where` has the options that select the store."""
+def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
+    """Print the key on its own line, followed by commands to try it and to revoke it."""
     from rich.text import Text
 
     from veltrix.cli.common.output import console
 
-    may = ", ".join(sorted(stored.scopes))
+    scopes = ", ".join(sorted(stored.scopes))
     out = console()
-    out.print(f"API key of {stored.organizer} with permission to {may}:\n", soft_wrap=True)
+    out.print(f"API key of {stored.organizer} with permission to {scopes}:\n", soft_wrap=True)
     out.print(Text(f"  {key}", style="bold"), soft_wrap=True)
     out.print(
         "\nSave it now: only its hash is stored. Try it on the running platform:\n",
@@ -88,7 +88,7 @@ def _print_key(stored: ApiKey, key: str, url: str, where: str) -> None:
     )
     path = "/v1/events" if stored.scopes & {Scope.READ, Scope.WRITE} else "/openapi.json"
     out.print(Text(f"  curl -H 'Authorization: Bearer {key}' {url}{path}"), soft_wrap=True)
-    out.print(Text(f"\nRevoke it: veltrix key revoke {stored.id}{where}"), soft_wrap=True)
+    out.print(Text(f"\nRevoke it: veltrix key revoke {stored.id}{store_options}"), soft_wrap=True)
 
 
 @app.command("list")
@@ -115,9 +115,9 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     for column in ("Id", "Organizer", "Scopes", "Created", "Label"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
     for key in keys:
-        shown = _shown(key)
+        row = _shown(key)
         table.add_row(
-            shown["id"], key.organizer, ", ".join(shown["scopes"]), shown["created"][:16], Text(key.label)
+            row["id"], key.organizer, ", ".join(row["scopes"]), row["created"][:16], Text(key.label)
         )
     print_table(table)
 
@@ -143,8 +143,8 @@ def revoke(
         console().print(f"Revoked {key}.", markup=False, soft_wrap=True)
     else:
         missing = f"there is no key {key} in {_place(config)}"
-        told = "this is a key, not its id" if key.startswith("vk_") else missing
-        text = f"Nothing revoked: {told}. veltrix key list shows the ids."
+        reason = "this is a key, not its id" if key.startswith("vk_") else missing
+        text = f"Nothing revoked: {reason}. veltrix key list shows the ids."
         console(stderr=True).print(text, markup=False, soft_wrap=True)
     raise typer.Exit(ExitCode.OK if revoked else ExitCode.NEGATIVE)
 
@@ -161,7 +161,7 @@ def _shown(key: ApiKey) -> dict[str, Any]:
 
 
 def _place(config: Config) -> str:
-    """The place of the keys, for messages."""
+    """Describe where the keys are stored, for messages."""
     return "the cluster" if config.clustered else str(config.data.directory)
 
 

@@ -182,7 +182,7 @@ def _check_options(
 
 
 def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
-    """A directory becomes a trial, or stops being one, only while it has no data."""
+    """Set or clear the marker of a trial copy. This is only possible while the directory has no data."""
     from veltrix.adapters.sqlite.durable_files import write_durably
     from veltrix.cli.common.failures import Failure
     from veltrix.config.trial import TRIAL_MARKER, is_trial
@@ -259,8 +259,8 @@ def _decide_held(config: Config, held: Held, *, as_json: bool) -> None:
     if as_json:
         print_json({"notices": count, "done": held.value})
     else:
-        told = {Held.SHOW: "are held", Held.SEND: "will be sent", Held.DROP: "will not be sent"}[held]
-        console().print(f"{count:,} notices {told}.")
+        outcome = {Held.SHOW: "are held", Held.SEND: "will be sent", Held.DROP: "will not be sent"}[held]
+        console().print(f"{count:,} notices {outcome}.")
 
 
 def _put_back(config: Config, backup: Path, keys: Path | None, *, quiet: bool) -> None:
@@ -288,7 +288,7 @@ def _download(
     is_only_source: bool,
     quiet: bool,
 ) -> None:
-    """A time without an offset is in this machine's time zone."""
+    """Download the replica into the data directory. `at` is local time unless it has a UTC offset."""
     from veltrix.adapters.master_key import parse_key, read_master_key
     from veltrix.app.data_directory import DataDirectory
     from veltrix.app.replica.setup import replica_of
@@ -359,8 +359,8 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
         print_json(report.to_json())
         return
     out = console()
-    for name, done in report.files.items():
-        out.print(f"{name} {done}.", soft_wrap=True)
+    for name, action in report.files.items():
+        out.print(f"{name} {action}.", soft_wrap=True)
     if report.generation:
         out.print(f"The log in use is now generation {report.generation}.", soft_wrap=True)
     out.print(
@@ -398,18 +398,18 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
 
 
 def _held_notices_advice(report: RestoreReport, data_option: str) -> str:
-    held = []
+    sentences = []
     if report.held:
-        held.append(f"{report.held:,} notices may have been sent already and are held.")
+        sentences.append(f"{report.held:,} notices may have been sent already and are held.")
     if report.unplanned:  # these notices only exist once the services run
-        held += [
+        sentences += [
             f"Notices of {report.unplanned:,} more facts will be held when the services run.",
             f"Then send held notices with `veltrix notice release --organizer NAME{data_option}`, "
             "or drop them with `--drop`.",
         ]
-    elif held:
-        held += [
+    elif sentences:
+        sentences += [
             f"Send them with `veltrix restore --held-notices send{data_option}`, or drop them with `drop`.",
             f"Once the services run, use `veltrix notice release --organizer NAME{data_option}`.",
         ]
-    return " ".join(held)
+    return " ".join(sentences)

@@ -48,12 +48,12 @@ def invite(
         raise typer.BadParameter(f"{email!r} is not a valid e-mail address", param_hint="--email") from error
 
     async def add(sign_ins: SignIns) -> str:
-        theirs = await sign_ins.members.by_address(sign_ins.address(address)) if address else []
-        known = next((each for each in theirs if each.organizer == organizer), None)
-        if known is None:
+        memberships = await sign_ins.members.by_address(sign_ins.address(address)) if address else []
+        existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)
+        if existing is None:
             member = sign_ins.new_member(organizer, role, Profile(name.strip(), address))
         else:
-            member = replace(known, role=role)
+            member = replace(existing, role=role)
         await sign_ins.members.save(member)
         return await sign_ins.link(member.id)
 
@@ -77,11 +77,11 @@ def list_(
     from veltrix.cli.common.output import console, print_json
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:
-        found = await sign_ins.members.members(organizer)
+        stored = await sign_ins.members.members(organizer)
         return [
-            {"id": each.id, "role": each.role.value, "name": who.name, "email": who.email}
-            for each in found
-            for who in (sign_ins.profile(each),)
+            {"id": member.id, "role": member.role.value, "name": profile.name, "email": profile.email}
+            for member in stored
+            for profile in (sign_ins.profile(member),)
         ]
 
     members = with_sign_ins(config, read)
@@ -90,10 +90,8 @@ def list_(
         return
     if not members:
         console().print(f"No members. Invite one: veltrix member invite --organizer {organizer}")
-    for each in members:
-        console().print(
-            f"{each['id']}  {each['role']:<8} {each['name']} {each['email']}".rstrip(), markup=False
-        )
+    for row in members:
+        console().print(f"{row['id']}  {row['role']:<8} {row['name']} {row['email']}".rstrip(), markup=False)
 
 
 @app.command("remove")
@@ -106,10 +104,10 @@ def remove(
     config = of_platform(file, data)
     from veltrix.cli.common.output import console
 
-    async def take_out(sign_ins: SignIns) -> bool:
+    async def remove_member(sign_ins: SignIns) -> bool:
         return await sign_ins.members.remove(member)
 
-    removed = with_sign_ins(config, take_out)
+    removed = with_sign_ins(config, remove_member)
     console().print(f"Removed {member}." if removed else f"There is no member {member}.", markup=False)
     raise typer.Exit(ExitCode.OK if removed else ExitCode.NEGATIVE)
 

@@ -1,4 +1,4 @@
-"""`veltrix notice`: lists notices, sends them again and releases held ones."""
+"""`veltrix notice`: lists notices (outgoing mails and webhooks), resends them and releases held ones."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ app = typer.Typer(help="List notices, send them again, and release held ones.", 
 
 
 @app.command("list")
-def list_(  # noqa: PLR0913 - an argument an option
+def list_(  # noqa: PLR0913 - one parameter per CLI option
     *,
     organizer: Organizer = None,
     endpoint: EndpointOption = None,
@@ -75,35 +75,43 @@ def list_(  # noqa: PLR0913 - an argument an option
     async def read(ports: NotificationPorts) -> list[Delivery]:
         from dataclasses import replace
 
-        given = {
+        filters = {
             "endpoint": endpoint, "event": event, "registration": registration, "statuses": status,
             "since": since, "until": until,
         }  # fmt: skip
-        wanted = replace(_wanted(organizer, given, anything=True), kind=kind, held=held, outcome=outcome)
-        return await ports.deliveries.search(wanted, None, limit)
+        selection = replace(_wanted(organizer, filters, anything=True), kind=kind, held=held, outcome=outcome)
+        return await ports.deliveries.search(selection, None, limit)
 
-    found = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
-    from veltrix.cli.common.output import console, print_json, print_table
+    deliveries = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
+    from veltrix.cli.common.output import console, print_json
 
     if as_json:
-        print_json([_plain(each) for each in found])
+        print_json([_plain(delivery) for delivery in deliveries])
         return
-    if not found:
+    if not deliveries:
         console().print("No notices found.", markup=False)
         return
+    _print_notices(deliveries)
+
+
+def _print_notices(deliveries: list[Delivery]) -> None:
     from rich.table import Table
     from rich.text import Text
+
+    from veltrix.cli.common.output import print_table
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Id", "Time", "Status", "Kind", "To", "Attempts", "Next", "Detail"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
-    for each in found:
-        shown = _plain(each)
-        to = shown["endpoint"] or shown["channel"]
-        state = "held" if shown["held"] else shown["status"]
-        of, following = (_minute(shown[name]) for name in ("created_at", "next_attempt_at"))
-        tried = str(shown["attempts"])
-        table.add_row(shown["id"], of, state, shown["kind"], to, tried, following, Text(shown["detail"]))
+    for delivery in deliveries:
+        row = _plain(delivery)
+        recipient = row["endpoint"] or row["channel"]
+        state = "held" if row["held"] else row["status"]
+        created, next_attempt = (_minute(row[name]) for name in ("created_at", "next_attempt_at"))
+        attempts = str(row["attempts"])
+        table.add_row(
+            row["id"], created, state, row["kind"], recipient, attempts, next_attempt, Text(row["detail"])
+        )
     print_table(table)
 
 
@@ -123,24 +131,24 @@ def show(
         from veltrix.messaging.notices import attempt_out
         from veltrix.ports.notification.notices import Wanted
 
-        found = await ports.deliveries.search(Wanted(ids=(notice,)), None, 1)
-        if not found:
+        deliveries = await ports.deliveries.search(Wanted(ids=(notice,)), None, 1)
+        if not deliveries:
             return None
-        attempts = [attempt_out(each) for each in await ports.deliveries.attempts(notice)]
-        return {"notice": _plain(found[0]), "attempts": msgspec.to_builtins(attempts)}
+        attempts = [attempt_out(attempt) for attempt in await ports.deliveries.attempts(notice)]
+        return {"notice": _plain(deliveries[0]), "attempts": msgspec.to_builtins(attempts)}
 
-    shown = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
+    document = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
     from veltrix.cli.common.output import console, print_json
 
-    if shown is None:
+    if document is None:
         text = f"There is no notice {notice}. veltrix notice list shows the ids."
         console(stderr=True).print(text, markup=False, soft_wrap=True)
         raise typer.Exit(ExitCode.NEGATIVE)
-    print_json(shown)
+    print_json(document)
 
 
 @app.command("replay")
-def replay(  # noqa: PLR0913 - an argument an option
+def replay(  # noqa: PLR0913 - one parameter per CLI option
     *,
     notices: Names = None,
     organizer: Organizer = None,
@@ -161,11 +169,11 @@ def replay(  # noqa: PLR0913 - an argument an option
     """
     from veltrix.ports.notification.admin_actions import AdminActionKind
 
-    given = {
+    filters = {
         "ids": notices, "endpoint": endpoint, "event": event, "registration": registration,
         "statuses": status, "since": since, "until": until,
     }  # fmt: skip
-    _request(AdminActionKind.REPLAY, organizer, given, file, data, as_json)
+    _request(AdminActionKind.REPLAY, organizer, filters, file, data, as_json)
 
 
 @app.command("release")
@@ -182,14 +190,16 @@ def release(
     """Send or drop held notices. They are held because they may have been delivered."""
     from veltrix.ports.notification.admin_actions import AdminActionKind
 
-    given = {"ids": notices, "endpoint": endpoint, "event": event}
-    _request(AdminActionKind.DROP if drop else AdminActionKind.RELEASE, organizer, given, file, data, as_json)
+    filters = {"ids": notices, "endpoint": endpoint, "event": event}
+    _request(
+        AdminActionKind.DROP if drop else AdminActionKind.RELEASE, organizer, filters, file, data, as_json
+    )
 
 
 def _request(
     kind: AdminActionKind,
     organizer: str | None,
-    given: dict[str, Any],
+    filters: dict[str, Any],
     file: Any,
     data: str | None,
     as_json: bool,
@@ -204,53 +214,53 @@ def _request(
         from veltrix.messaging.notices import build_notice_action, with_replay_defaults
         from veltrix.ports.notification.admin_actions import AdminActionKind
 
-        wanted = _wanted(organizer, given, anything=organizer is not None)
+        selection = _wanted(organizer, filters, anything=organizer is not None)
         if kind is AdminActionKind.REPLAY:
-            wanted = with_replay_defaults(wanted)
-        made = []
-        for name in [organizer] if organizer is not None else await _organizers(ports, wanted):
-            action = build_notice_action(kind, name, wanted, SystemClock().now_ms(), by=BY)
+            selection = with_replay_defaults(selection)
+        actions = []
+        for name in [organizer] if organizer is not None else await _organizers(ports, selection):
+            action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=BY)
             number = await ports.notification_settings.add_action(action)
-            made.append({"order": number, "organizer": name})
-        return made
+            actions.append({"order": number, "organizer": name})
+        return actions
 
-    made = with_notification_ports(config, request)
+    actions = with_notification_ports(config, request)
     if as_json:
-        print_json(made)
+        print_json(actions)
         return
-    what = {"replay": "send them again", "release": "send them", "drop": "drop them"}[kind]
-    print_text(f"Requested. The platform will {what} while it runs; see veltrix notice list.")
+    effect = {"replay": "send them again", "release": "send them", "drop": "drop them"}[kind]
+    print_text(f"Requested. The platform will {effect} while it runs; see veltrix notice list.")
 
 
-async def _organizers(ports: NotificationPorts, wanted: Wanted) -> list[str]:
+async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
     """The organizers of the selected notices."""
     from veltrix.web.problems import Problem
 
-    if wanted.target is not None:
-        endpoint = await ports.notification_settings.endpoint(wanted.target)
+    if selection.target is not None:
+        endpoint = await ports.notification_settings.endpoint(selection.target)
         if endpoint is None:
             raise Problem("unknown_endpoint")
         return [endpoint.organizer]
-    names = {delivery.notice.organizer async for delivery in all_deliveries(ports.deliveries, wanted)}
+    names = {delivery.notice.organizer async for delivery in all_deliveries(ports.deliveries, selection)}
     if not names:
         raise Problem("unknown_notice")
     return sorted(names)
 
 
-def _wanted(organizer: str | None, given: dict[str, Any], *, anything: bool = False) -> Wanted:
-    """The selected notices, checked by the API's rules. With `anything`, an empty selection means all."""
+def _wanted(organizer: str | None, filters: dict[str, Any], *, anything: bool = False) -> Wanted:
+    """Build a notice filter, validated as in the API. With `allow_empty`, no filters select everything."""
     from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
-    named = {name: value for name, value in given.items() if value}
-    for status in set(named.get("statuses", ())) - set(NoticeStatus):
+    set_filters = {name: value for name, value in filters.items() if value}
+    for status in set(set_filters.get("statuses", ())) - set(NoticeStatus):
         known = ", ".join(NoticeStatus)
         raise typer.BadParameter(f"{status!r} is not a status; use one of {known}", param_hint="--status")
-    if anything and not named:
+    if anything and not set_filters:
         return Wanted(organizer=organizer)
-    if not anything and not named.keys() - {"since", "until"}:
+    if not anything and not set_filters.keys() - {"since", "until"}:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
-    return notice_filter_from_body(organizer, request_body(NoticesChosen, named))
+    return notice_filter_from_body(organizer, request_body(NoticesChosen, set_filters))
 
 
 def _minute(time: str | None) -> str:

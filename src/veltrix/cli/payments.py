@@ -75,9 +75,9 @@ def check(
         print_json({"compared": compared, "differences": differences, **open_items})
     else:
         print_open_items(items)
-        many = "payment" if compared == 1 else "payments"
-        differ = "1 difference" if len(differences) == 1 else f"{len(differences) or 'no'} differences"
-        print_text(f"Compared {compared:,} {many}: {differ}.")
+        noun = "payment" if compared == 1 else "payments"
+        outcome = "1 difference" if len(differences) == 1 else f"{len(differences) or 'no'} differences"
+        print_text(f"Compared {compared:,} {noun}: {outcome}.")
     if differences or items:
         raise typer.Exit(ExitCode.NEGATIVE)
 
@@ -140,13 +140,20 @@ def _midnight(day: str | None) -> str:
     return f"{day}T00:00:00Z" if day else ""
 
 
-def _told(line: dict[str, Any]) -> str:
-    """A difference in three lines."""
+def _told(difference: dict[str, Any]) -> str:
+    """Format a difference between our records and the provider's, with its remedy."""
     from veltrix.formatting.formats import amount
 
-    ours, theirs = (amount(line[each], line["currency"], "en") for each in ("ours_minor", "theirs_minor"))
-    where = f"\n  registration {line['registration']} of event {line['event']}" if line["event"] else ""
+    recorded, at_provider = (
+        amount(difference[field], difference["currency"], "en") for field in ("ours_minor", "theirs_minor")
+    )
+    location = (
+        f"\n  registration {difference['registration']} of event {difference['event']}"
+        if difference["event"]
+        else ""
+    )
     return (
-        f"{line['payment']} ({line['provider_id']}): {line['said']} Here {ours}, there {theirs}.{where}"
-        f"\n  {line['remedy']}"
+        f"{difference['payment']} ({difference['provider_id']}): {difference['said']} "
+        f"Here {recorded}, there {at_provider}.{location}"
+        f"\n  {difference['remedy']}"
     )

@@ -45,41 +45,41 @@ def erase(
     """
     from veltrix.cli.common.output import print_json, print_text
 
-    found = _exported(email, event, url, key)["events"]
-    if found and not yes:
-        titles = ", ".join(each["title"] for each in found)
-        owed = _sums(_owed_to(email, found, url, key))
-        first = f"Refund the {owed} first: afterwards you won't know whom to pay. "
-        question = f"{first if owed else ''}Erase {email} in {titles}? This cannot be undone."
+    events = _exported(email, event, url, key)["events"]
+    if events and not yes:
+        titles = ", ".join(item["title"] for item in events)
+        owed = _sums(_owed_to(email, events, url, key))
+        refund_warning = f"Refund the {owed} first: afterwards you won't know whom to pay. "
+        question = f"{refund_warning if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
     body = {"email": email}
-    erased, covered = [], set[str]()
-    for kept in found:
-        if kept["event"] not in covered:
-            erased.append(ask("POST", f"/v1/events/{kept['event']}/erasures", url, key, body))
-            covered.update([kept["event"], *erased[-1].get("other_events", ())])
+    erasures, covered = [], set[str]()
+    for entry in events:
+        if entry["event"] not in covered:
+            erasures.append(ask("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))
+            covered.update([entry["event"], *erasures[-1].get("other_events", ())])
     if as_json:
-        print_json(erased)
-    elif not found:
+        print_json(erasures)
+    elif not events:
         print_text(f"There is no data about {email}.")
     else:
         print_text(
             f"Erased {email} in {len(covered)} event(s), including the guests whom they registered. "
             "veltrix person export shows the remaining data."
         )
-        for each in (invoice for of in erased for invoice in of.get("kept_invoices", ())):
-            print_text(f"The law demands that invoice {each['number']} is kept until {each['until']}.")
-        for kept in (reference for of in erased for reference in of.get("kept_references", ())):
-            print_text(f"The reference “{kept['reference']}” of {kept['registration']} stays in the log.")
-        for each in (money for of in erased for money in of.get("not_returned", ())):
+        for item in (invoice for erasure in erasures for invoice in erasure.get("kept_invoices", ())):
+            print_text(f"The law demands that invoice {item['number']} is kept until {item['until']}.")
+        for entry in (reference for erasure in erasures for reference in erasure.get("kept_references", ())):
+            print_text(f"The reference “{entry['reference']}” of {entry['registration']} stays in the log.")
+        for item in (money for erasure in erasures for money in erasure.get("not_returned", ())):
             print_text(
-                f"You still owe {email} {_sums([each])} for {each['registration']}. "
+                f"You still owe {email} {_sums([item])} for {item['registration']}. "
                 "Ask them now where to send it: nobody else knows their address any more."
             )
 
 
 def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> Iterator[dict[str, Any]]:
-    """What somebody is owed in these events."""
+    """Yield the refunds that are due to the person in these events."""
     covered = set[str]()
     for event in events:
         if event["event"] in covered:
@@ -95,11 +95,11 @@ def _sums(amounts: Iterable[dict[str, Any]]) -> str:
     from veltrix.formatting.formats import amount
 
     sums: dict[str, int] = {}
-    for each in amounts:
-        sums[each["currency"]] = sums.get(each["currency"], 0) + each["amount_minor"]
+    for item in amounts:
+        sums[item["currency"]] = sums.get(item["currency"], 0) + item["amount_minor"]
     return ", ".join(amount(minor, currency, "en") for currency, minor in sums.items())
 
 
 def _exported(email: str, event: str | None, url: str, key: str) -> Any:
-    of_event = f"&event={quote(event, safe='')}" if event else ""
-    return ask("GET", f"/v1/people/export?email={quote(email, safe='')}{of_event}", url, key)
+    event_filter = f"&event={quote(event, safe='')}" if event else ""
+    return ask("GET", f"/v1/people/export?email={quote(email, safe='')}{event_filter}", url, key)

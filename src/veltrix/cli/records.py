@@ -1,4 +1,4 @@
-"""`veltrix record`: lists records that were set aside, and skips one that stops its partition."""
+"""`veltrix record`: lists quarantined log records, and skips a record that blocks its partition."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     from veltrix.cli.common.output import console, print_json, print_table
     from veltrix.ops.records import set_aside
 
-    found = run_on_fast_loop(set_aside(config))
+    records = run_on_fast_loop(set_aside(config))
     if as_json:
-        print_json([asdict(each) for each in found])
+        print_json([asdict(record) for record in records])
         return
-    if not found:
+    if not records:
         console().print("No record was set aside.", markup=False)
         return
     from rich.table import Table
@@ -36,8 +36,8 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Partition", "Offset", "Reason"):
         table.add_column(column, overflow="fold")
-    for each in found:
-        table.add_row(str(each.partition), str(each.offset), Text(each.reason))
+    for record in records:
+        table.add_row(str(record.partition), str(record.offset), Text(record.reason))
     print_table(table)
 
 
@@ -62,8 +62,8 @@ def skip(
     decision = run_on_fast_loop(run(config, partition, offset, reason))
     kind = decision.kind or "no command"
     if as_json:
-        shown = {"partition": partition, "offset": offset, "kind": decision.kind, "event": decision.event}
-        print_json({**shown, "command": decision.command, "reason": decision.detail})
+        fields = {"partition": partition, "offset": offset, "kind": decision.kind, "event": decision.event}
+        print_json({**fields, "command": decision.command, "reason": decision.detail})
     else:
         print_text(
             f"Skipped record {offset} of partition {partition} ({kind}). The partition continues after it."
@@ -71,7 +71,7 @@ def skip(
 
 
 def _with_data(config: Config) -> Config:
-    """The same configuration; raises a failure if there is no data."""
+    """Return `config` unchanged, or raise `Failure` if its data directory has no log."""
     from veltrix.cli.common.failures import no_data
 
     if not config.clustered and not (config.data.directory / "log.db").is_file():

@@ -75,11 +75,15 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
             print_page(console(), loaded, started, time.monotonic() - started_s, remarks)
         tell_service_manager("READY=1")
 
-    def stopping(second: bool) -> None:
+    def stopping(is_second_signal: bool) -> None:
         if not quiet:
-            how = "immediately." if second else "finishing accepted requests (Ctrl-C again: immediately)"
+            how = (
+                "immediately."
+                if is_second_signal
+                else "finishing accepted requests (Ctrl-C again: immediately)"
+            )
             console().print(f"\nStopping: {how}")
-        elif second:
+        elif is_second_signal:
             _log.info("stopping_at_once")
         else:
             _log.info("stopping")
@@ -104,26 +108,26 @@ def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[
 
     async def main() -> None:
         task = asyncio.ensure_future(platform)
-        asked = False
+        stop_requested = False
 
-        def stop(number: int) -> None:
-            nonlocal asked
-            if not asked:
-                asked = True
+        def stop(signal_number: int) -> None:
+            nonlocal stop_requested
+            if not stop_requested:
+                stop_requested = True
                 stopping(False)
                 task.cancel()
-            elif number == signal.SIGINT:
+            elif signal_number == signal.SIGINT:
                 stopping(True)
                 sys.stdout.flush()
                 os._exit(ExitCode.INTERRUPTED)
 
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGINT, signal.SIGTERM):
-            loop.add_signal_handler(number, stop, number)
+        for signal_number in (signal.SIGINT, signal.SIGTERM):
+            loop.add_signal_handler(signal_number, stop, signal_number)
         try:
             await task
         except asyncio.CancelledError:
-            if not asked:
+            if not stop_requested:
                 raise
 
     try:
@@ -139,12 +143,12 @@ def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
     from veltrix.config import Source
 
     http, origins = loaded.config.http, loaded.origins
-    most = {"http.held_requests_max": http.held_requests_max, "http.streams_max": http.streams_max}
-    chosen = {key: value for key, value in most.items() if origins[key].source is not Source.DEFAULT}
+    maximums = {"http.held_requests_max": http.held_requests_max, "http.streams_max": http.streams_max}
+    explicit = {key: value for key, value in maximums.items() if origins[key].source is not Source.DEFAULT}
     allowed = max(1, http_processes_of(http)) * connections_of(limit)
-    if limit is None or allowed >= (sum(chosen.values()) or _CROWD):
+    if limit is None or allowed >= (sum(explicit.values()) or _CROWD):
         return []
-    wanted = chosen or most
+    wanted = explicit or maximums
     return [
         f"the open-file limit of {limit:,} allows about {allowed:,} connections, fewer than "
         f"{' + '.join(wanted)} = {sum(wanted.values()):,} (raise it with ulimit -n, or add http.processes)"
@@ -237,11 +241,11 @@ def run(kind: Which, file: ConfigFile = None) -> None:
         else:
             _print_process_page(console(), loaded, running, time.monotonic() - started_s)
 
-    def stopping(second: bool) -> None:
+    def stopping(is_second_signal: bool) -> None:
         if quiet:
-            _log.info("stopping_at_once" if second else "stopping")
+            _log.info("stopping_at_once" if is_second_signal else "stopping")
         else:
-            how = "immediately." if second else "finishing current work (Ctrl-C again: immediately)"
+            how = "immediately." if is_second_signal else "finishing current work (Ctrl-C again: immediately)"
             console().print(f"\nStopping: {how}")
 
     from veltrix.app.cluster import run as run_process
@@ -261,7 +265,7 @@ def _print_process_page(out: Console, loaded: Loaded, running: Running, startup_
     rows = [("Pages", running.url)] if running.url else []
     rows += [
         ("Watch", f"{running.watch}/readyz, {running.watch}/metrics"),
-        *((name.capitalize(), where) for name, where in running.engines.items()),
+        *((name.capitalize(), addresses) for name, addresses in running.engines.items()),
         ("Member", running.member),
         ("Configured", f"by {loaded.file}" if loaded.file else "by the environment (veltrix config show)"),
     ]

@@ -44,15 +44,15 @@ def add(
         from veltrix.ops.returned_mail import suppression_book
 
         body = request_body(SuppressBody, {"email": email, "category": category, "detail": detail})
-        kept, new = await suppression_book(config, ports).add(organizer, body)
-        return _plain(suppression_out(kept)), new
+        suppression, is_new = await suppression_book(config, ports).add(organizer, body)
+        return _plain(suppression_out(suppression)), is_new
 
-    shown, new = with_notification_ports(config, suppress)
+    row, is_new = with_notification_ports(config, suppress)
     if as_json:
-        _print({**shown, "new": new})
+        _print({**row, "new": is_new})
         return
-    what = "nothing is sent" if category == "*" else f"no mail of {category} is sent"
-    _say(f"{'From now on' if new else 'As before,'} {what} to {email} ({organizer}).")
+    effect = "nothing is sent" if category == "*" else f"no mail of {category} is sent"
+    _say(f"{'From now on' if is_new else 'As before,'} {effect} to {email} ({organizer}).")
 
 
 @app.command("list")
@@ -132,18 +132,18 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
 
     config = configured(file, data=data).config
     raw = sys.stdin.buffer.read(limits.REPORT_MAX_BYTES + 1)
-    taken = _taken(config, raw)
+    result = _taken(config, raw)
     if as_json:
-        _print(_plain(taken))
+        _print(_plain(result))
         return
-    said = {
+    meaning = {
         "hard": "the mailbox does not exist",
         "complaint": "the recipient complained",
         "soft": "not delivered",
         "delivered": "delivered or delayed",
-    }[taken.said.value]
-    follows = "the address is suppressed now" if taken.suppressed else "the address is not suppressed"
-    _say(f"{taken.notice}: {said}{f' ({taken.status})' if taken.status else ''}; {follows}.")
+    }[result.said.value]
+    effect = "the address is suppressed now" if result.suppressed else "the address is not suppressed"
+    _say(f"{result.notice}: {meaning}{f' ({result.status})' if result.status else ''}; {effect}.")
 
 
 def _taken(config: Config, raw: bytes) -> Taken:

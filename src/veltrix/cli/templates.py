@@ -37,14 +37,14 @@ OfEvent = Annotated[
 @app.command("list")
 def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List your templates. Other kinds use the built-in texts."""
-    found = ask("GET", "/v1/templates", url, key)
+    response = ask("GET", "/v1/templates", url, key)
     from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
-        print_json(found)
+        print_json(response)
         return
-    if not found["items"]:
-        kinds = ", ".join(found["kinds"])
+    if not response["items"]:
+        kinds = ", ".join(response["kinds"])
         console().print(f"No templates. The kinds are {kinds}.", markup=False, soft_wrap=True)
         return
     from rich.table import Table
@@ -53,38 +53,44 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Kind", "Locale", "Version", "Changed", "Subject"):
         table.add_column(column, overflow="fold")
-    for each in found["items"]:
-        changed = each["changed_at"][:16].replace("T", " ")
-        table.add_row(each["kind"], each["locale"], str(each["version"]), changed, Words(each["subject"]))
+    for template in response["items"]:
+        changed = template["changed_at"][:16].replace("T", " ")
+        table.add_row(
+            template["kind"],
+            template["locale"],
+            str(template["version"]),
+            changed,
+            Words(template["subject"]),
+        )
     print_table(table)
 
 
 @app.command("variables")
 def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List the variables of templates."""
-    found = ask("GET", "/v1/templates", url, key)["variables"]
+    definitions = ask("GET", "/v1/templates", url, key)["variables"]
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
-        print_json(found)
+        print_json(definitions)
         return
-    for each in found:
-        kind = " (placed only)" if each["personal"] else ""
-        print_text(f"{each['name']:<16} {each['meaning']}{kind}")
+    for variable in definitions:
+        kind = " (placed only)" if variable["personal"] else ""
+        print_text(f"{variable['name']:<16} {variable['meaning']}{kind}")
 
 
 @app.command("show")
 def show(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Print a template."""
-    found = ask("GET", _path(kind, locale), url, key)
+    response = ask("GET", _path(kind, locale), url, key)
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
-        print_json(found)
+        print_json(response)
     else:
-        print_text(f"Subject: {found['subject']}\n\n{found['text']}")
-        if found["html"]:
-            print_text(f"\n{found['html']}")
+        print_text(f"Subject: {response['subject']}\n\n{response['text']}")
+        if response["html"]:
+            print_text(f"\n{response['html']}")
 
 
 @app.command("save")
@@ -107,8 +113,8 @@ def save(
     saved = ask("PUT", _path(kind, locale), url, key, _body(subject, text, html, None))
     from veltrix.cli.common.output import print_json, print_text, warn
 
-    for each in saved["warnings"]:
-        warn(each)
+    for warning in saved["warnings"]:
+        warn(warning)
     if as_json:
         print_json(saved)
     else:
@@ -141,17 +147,17 @@ def preview(
     as_json: Json = False,
 ) -> None:
     """Print an example mail with these files or the current text."""
-    found = ask("POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event))
+    response = ask("POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event))
     from veltrix.cli.common.output import print_json, print_text, warn
 
-    for each in found["warnings"]:
-        warn(each)
+    for warning in response["warnings"]:
+        warn(warning)
     if as_json:
-        print_json(found)
+        print_json(response)
     elif as_html:
-        print_text(found["html"])
+        print_text(response["html"])
     else:
-        print_text(f"Subject: {found['subject']}\n\n{found['text']}")
+        print_text(f"Subject: {response['subject']}\n\n{response['text']}")
 
 
 @app.command("test")
@@ -169,13 +175,13 @@ def test(
 ) -> None:
     """Send an example mail to yourself."""
     body = {**_body(subject, text, html, event), "to": to}
-    found = ask("POST", f"{_path(kind, locale)}/test", url, key, body)
+    response = ask("POST", f"{_path(kind, locale)}/test", url, key, body)
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
-        print_json(found)
+        print_json(response)
     else:
-        print_text(f"Requested ({found['order']}); the mail is sent within seconds.")
+        print_text(f"Requested ({response['order']}); the mail is sent within seconds.")
 
 
 def _path(kind: str, locale: str) -> str:
@@ -186,10 +192,10 @@ def _path(kind: str, locale: str) -> str:
 
 def _body(subject: str | None, text: Path | None, html: Path | None, event: str | None) -> dict[str, Any]:
     """The request body for the given options."""
-    said: dict[str, Any] = {"subject": subject, "event": event}
+    fields: dict[str, Any] = {"subject": subject, "event": event}
     for name, file in (("text", text), ("html", html)):
-        said[name] = None if file is None else _read(file)
-    return {name: value for name, value in said.items() if value is not None}
+        fields[name] = None if file is None else _read(file)
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def _read(file: Path) -> str:

@@ -102,12 +102,12 @@ def _print(path: Path) -> None:
     title = path.registration or "A command"
     out.print(Text.assemble((title, "bold"), f"  {path.status}  {path.event}"), soft_wrap=True)
     untimed = False
-    for walk in path.walks:
+    for command in path.walks:
         out.print()
-        head = f"{walk.kind or 'unreadable'}, partition {path.partition}, offset {walk.offset}"
-        trace_id = f"  trace {walk.trace_id}" if walk.trace_id else ""
-        out.print(Text.assemble((head, "bold"), (f"  {walk.command}{trace_id}", "dim")), soft_wrap=True)
-        steps = timed(walk.steps())
+        head = f"{command.kind or 'unreadable'}, partition {path.partition}, offset {command.offset}"
+        trace_id = f"  trace {command.trace_id}" if command.trace_id else ""
+        out.print(Text.assemble((head, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
+        steps = timed(command.steps())
         for step, after_ms in steps:
             when = "now" if step.name in CURRENT_STATE else _clock(step.at_ms)
             untimed |= step.at_ms is None and step.name not in CURRENT_STATE

@@ -1,4 +1,4 @@
-"""Collects the steps of a registration from log, ledger and notices, in order of time."""
+"""Builds the timeline (the path) of a registration for `veltrix trace`, from log, ledger and notices."""
 
 from __future__ import annotations
 
@@ -54,7 +54,10 @@ class Told:
 
 @dataclass(slots=True)
 class Walk:
-    """One command. `undecided_before` is the number of commands before it; None once it is decided."""
+    """The history of one command.
+
+    `undecided_before` counts the commands queued ahead, until it is decided.
+    """
 
     offset: int
     kind: str
@@ -71,42 +74,44 @@ class Walk:
 
     def steps(self) -> list[Step]:
         """All steps in order."""
-        found = []
+        steps = []
         if self.stamp_ms:
-            found.append(Step("asked", self.stamp_ms, f"{self.kind}, by the clock of registration"))
+            steps.append(Step("asked", self.stamp_ms, f"{self.kind}, by the clock of registration"))
         if self.append_ms is None:
-            found.append(Step("appended", None, f"offset {self.offset}; no longer in the log"))
+            steps.append(Step("appended", None, f"offset {self.offset}; no longer in the log"))
         else:
-            found.append(Step("appended", self.append_ms, f"offset {self.offset}"))
+            steps.append(Step("appended", self.append_ms, f"offset {self.offset}"))
         if self.decision is None:
-            found.append(Step("undecided", None, f"{self.undecided_before} commands before it"))
-            return found
-        found.append(Step("decided", self.committed_ms, _outcome(self.decision)))
+            steps.append(Step("undecided", None, f"{self.undecided_before} commands before it"))
+            return steps
+        steps.append(Step("decided", self.committed_ms, _outcome(self.decision)))
         if self.decision.facts:
             name = "published" if self.published else "unpublished"
-            found.append(Step(name, self.published_ms, _facts(self.decision)))
-        for told in self.told:
-            found.append(Step("planned", told.planned_ms, f"{told.kind} by {told.channel}: {told.notice}"))
-            for attempt in told.attempts:
-                said = f"{attempt.outcome}{_code(attempt)}{f': {attempt.detail}' if attempt.detail else ''}"
-                found.append(Step("sending", attempt.started_ms, f"attempt {attempt.number}"))
-                found.append(Step("sent", attempt.ended_ms, said))
-            if not told.attempts or told.status not in ("accepted", "refused"):
-                found.append(
-                    Step("stands", None, f"{told.status}{f': {told.detail}' if told.detail else ''}")
+            steps.append(Step(name, self.published_ms, _facts(self.decision)))
+        for notice in self.told:
+            steps.append(
+                Step("planned", notice.planned_ms, f"{notice.kind} by {notice.channel}: {notice.notice}")
+            )
+            for attempt in notice.attempts:
+                result = f"{attempt.outcome}{_code(attempt)}{f': {attempt.detail}' if attempt.detail else ''}"
+                steps.append(Step("sending", attempt.started_ms, f"attempt {attempt.number}"))
+                steps.append(Step("sent", attempt.ended_ms, result))
+            if not notice.attempts or notice.status not in ("accepted", "refused"):
+                steps.append(
+                    Step("stands", None, f"{notice.status}{f': {notice.detail}' if notice.detail else ''}")
                 )
-        return found
+        return steps
 
 
 def _outcome(decision: Decision) -> str:
-    why = f": {decision.refusal.value}" if decision.refusal is not None else ""
-    return f"{decision.outcome.value}{why}, by rules version {decision.rules_version}"
+    refusal = f": {decision.refusal.value}" if decision.refusal is not None else ""
+    return f"{decision.outcome.value}{refusal}, by rules version {decision.rules_version}"
 
 
 def _facts(decision: Decision) -> str:
     last = decision.first_seq + decision.facts - 1
-    one = decision.facts == 1
-    return f"fact {last}" if one else f"facts {decision.first_seq} to {last}"
+    is_single = decision.facts == 1
+    return f"fact {last}" if is_single else f"facts {decision.first_seq} to {last}"
 
 
 def _code(attempt: AttemptRow) -> str:
@@ -124,7 +129,7 @@ class Path:
     walks: list[Walk]
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`: all steps, with the milliseconds since the previous step that has a time."""
+        """Return all steps for `--json`, with the milliseconds since the previous timed step."""
         return {
             "registration": self.registration,
             "status": self.status,
@@ -132,32 +137,35 @@ class Path:
             "partition": self.partition,
             "commands": [
                 {
-                    "offset": walk.offset,
-                    "kind": walk.kind,
-                    "command": walk.command,
-                    "trace_id": walk.trace_id,
+                    "offset": trace.offset,
+                    "kind": trace.kind,
+                    "command": trace.command,
+                    "trace_id": trace.trace_id,
                     "steps": [
                         {"step": step.name, "at_ms": step.at_ms, "after_ms": after_ms, "detail": step.detail}
-                        for step, after_ms in timed(walk.steps())
+                        for step, after_ms in timed(trace.steps())
                     ],
                 }
-                for walk in self.walks
+                for trace in self.walks
             ],
         }
 
 
 def timed(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
-    """Each step with the milliseconds since the previous step that has a time. Notices are independent."""
-    found: list[tuple[Step, int | None]] = []
-    before_ms: int | None = None
-    told_ms: int | None = None
+    """Pair each step with the milliseconds since the previous timed step.
+
+    Notices run in parallel, so each is measured from the last timed step before the first notice.
+    """
+    pairs: list[tuple[Step, int | None]] = []
+    previous_ms: int | None = None
+    notices_start_ms: int | None = None
     for step in steps:
         if step.name == "planned":
-            before_ms = told_ms = before_ms if told_ms is None else told_ms
-        known = step.at_ms is not None and before_ms is not None
-        found.append((step, step.at_ms - before_ms if known else None))  # type: ignore[operator] # known
-        before_ms = step.at_ms if step.at_ms is not None else before_ms
-    return found
+            previous_ms = notices_start_ms = previous_ms if notices_start_ms is None else notices_start_ms
+        known = step.at_ms is not None and previous_ms is not None
+        pairs.append((step, step.at_ms - previous_ms if known else None))  # type: ignore[operator] # known
+        previous_ms = step.at_ms if step.at_ms is not None else previous_ms
+    return pairs
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,13 +179,13 @@ class Sources:
 
 async def path_of(sources: Sources, registration: str) -> Path | None:
     """The path of a registration; None if it does not exist."""
-    found = await sources.queries.registration(registration)
-    if found is None:
+    stored = await sources.queries.registration(registration)
+    if stored is None:
         return None
     partition = partition_of(registration)
     wanted = Wanted(registration=registration)
     notices = await sources.deliveries.search(wanted, None, NOTICES_MAX)
-    offsets = {found.undrawn_arrival}
+    offsets = {stored.undrawn_arrival}
     by_offset: dict[int, list[Delivery]] = {}
     for delivery in reversed(notices):
         seq = delivery.notice.seq
@@ -186,10 +194,10 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
             offsets.add(facts[0].offset)
             by_offset.setdefault(facts[0].offset, []).append(delivery)
     head = await sources.queries.head(partition)
-    walks = [
+    traces = [
         await _walk(sources, partition, offset, head, by_offset.get(offset, ())) for offset in sorted(offsets)
     ]
-    return Path(registration, found.status.value, found.event, partition, walks)
+    return Path(registration, stored.status.value, stored.event, partition, traces)
 
 
 async def path_of_command(sources: Sources, command: str, partition: int, offset: int) -> Path:
@@ -200,31 +208,31 @@ async def path_of_command(sources: Sources, command: str, partition: int, offset
         if path is not None:
             return path
     head = await sources.queries.head(partition)
-    at = offset if decided is None else decided[0].offset
-    walk = await _walk(sources, partition, at, head, ())
+    command_offset = offset if decided is None else decided[0].offset
+    trace = await _walk(sources, partition, command_offset, head, ())
     event = "" if decided is None else decided[0].event
-    return Path("", "undecided" if walk.decision is None else "no registration", event, partition, [walk])
+    return Path("", "undecided" if trace.decision is None else "no registration", event, partition, [trace])
 
 
 async def _walk(
     sources: Sources, partition: int, offset: int, head: Head | None, notices: Sequence[Delivery]
 ) -> Walk:
     record = await _record(sources.log, partition, offset)
-    said: Envelope | None = None
+    envelope: Envelope | None = None
     if record is not None:
         try:
-            said = decode_command(record.value)
+            envelope = decode_command(record.value)
         except WireError:
-            said = None
-    decided = await sources.queries.decision(said.id) if said is not None else None
+            envelope = None
+    decided = await sources.queries.decision(envelope.id) if envelope is not None else None
     decision = decided[0] if decided is not None else None
     relayed = head.relayed_seq if head is not None else 0
-    walk = Walk(
+    trace = Walk(
         offset,
-        said.kind if said is not None else "",
-        said.id if said is not None else "",
+        envelope.kind if envelope is not None else "",
+        envelope.id if envelope is not None else "",
         trace_id_of(record.trace) if record is not None else "",
-        said.stamp_ms if said is not None else None,
+        envelope.stamp_ms if envelope is not None else None,
         record.append_ms if record is not None else None,
         decision,
         decision is not None and relayed >= decision.first_seq + decision.facts - 1,
@@ -232,20 +240,20 @@ async def _walk(
     if decision is not None:
         last = decision.first_seq + decision.facts - 1
         times = await sources.queries.times(partition, decision.offset, last)
-        walk.committed_ms = times[0]
-        walk.published_ms = times[1] if walk.published and decision.facts else None
+        trace.committed_ms = times[0]
+        trace.published_ms = times[1] if trace.published and decision.facts else None
     else:
-        walk.undecided_before = max(0, offset - (head.next_offset if head is not None else 0))
+        trace.undecided_before = max(0, offset - (head.next_offset if head is not None else 0))
     for delivery in notices:
         notice = delivery.notice
         attempts = await sources.deliveries.attempts(notice.id)
-        standing = (delivery.status.value, delivery.detail, delivery.planned_ms)
-        walk.told.append(Told(notice.id, notice.kind, notice.channel, *standing, attempts))
-    return walk
+        state = (delivery.status.value, delivery.detail, delivery.planned_ms)
+        trace.told.append(Told(notice.id, notice.kind, notice.channel, *state, attempts))
+    return trace
 
 
 async def _record(log: Log, partition: int, offset: int) -> LogRecord | None:
-    """The record; None if the log does not have it (any more)."""
+    """Read one log record, or return None if the log does not have it."""
     try:
         low, high = await log.bounds(partition)
         if not low <= offset < high:

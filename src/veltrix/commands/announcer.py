@@ -1,6 +1,7 @@
-"""Announces a command that may lead to a refund, or return a visit to a pass, before it is submitted.
+"""Schedules follow-up checks before submitting a command that may cause a refund or return a pass visit.
 
-Normally the command's fact triggers that work. The announcement is stored, so a crash cannot delay it.
+Normally the command's fact triggers that work. The scheduled check (the announcement) is stored, so a crash
+cannot delay the work.
 """
 
 from __future__ import annotations
@@ -20,20 +21,19 @@ from veltrix.domain.commands import (
 from veltrix.domain.orders.registration import Registration
 
 _MAY_REFUND = Cancel | Move | RecordPayment | RecordRefund | ReleaseHold | ReturnMoney | Withdraw
-"""These may change what is owed of an online payment."""
+"""Commands that may change how much of an online payment must be refunded."""
 _MAY_RETURN_VISIT = Cancel | ReleaseHold | Withdraw
 
 
 class RefundScheduler(Protocol):
-    """Implemented by `payments.online.refund_checks.RefundChecks`."""
+    """Schedules refund checks. Implemented by `payments.online.refund_checks.RefundChecks`."""
 
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Schedule a check of the registration's online payments. `told`: the refund needs no separate
-        mail."""
+        """Schedule a check of the registration's online payments. If `told`, a refund sends no mail."""
 
 
 class VisitScheduler(Protocol):
-    """Implemented by `series.passes.visits.VisitStore`."""
+    """Schedules checks of pass visits. Implemented by `series.passes.visits.VisitStore`."""
 
     async def expect(self, organizer: str, registration: Registration) -> None:
         """Schedule a check of the registration's visit, or of all visits of its pass."""
@@ -49,8 +49,10 @@ class Announcer:
     async def announce(
         self, organizer: str, registration: Registration, command: Command, *, told: bool = False
     ) -> None:
-        """Call this before submitting `command`. `told`: a combined mail about several occurrences
-        already mentions the refund."""
+        """Schedule the checks that `command` needs. Call this before submitting it.
+
+        Set `told` if a combined mail about several occurrences already mentions the refund.
+        """
         if isinstance(command, _MAY_REFUND):
             await self._refunds.expect_refund(organizer, registration, told)
         if (registration.visit or registration.card) and isinstance(command, _MAY_RETURN_VISIT):

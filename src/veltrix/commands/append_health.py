@@ -1,8 +1,8 @@
 """Tracks whether this process can append commands to the log, for the readiness probe.
 
 It uses the results of appends, and a periodic check of the log that also runs without traffic. Single
-failures are normal, as when a leader is replaced. Only a lasting failure makes the process unready, or the
-load balancer would flap; and only one of the whole log, because all processes notice it at the same time.
+failures are normal, as when a leader is replaced, so only a lasting failure makes the process unready. One
+failing partition among several does not, because that would take all processes out of the load balancer.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class AppendHealth:
 
     @property
     def can_append(self) -> bool:
-        """False once appending has been impossible for `limits.APPENDS_FAIL_S`."""
+        """Whether appends work. It turns False after they have failed for `limits.APPENDS_FAIL_S`."""
         if self._stopped:
             return False
         now_s = self.clock.monotonic_s()

@@ -3,7 +3,7 @@
 A booking is several occurrences of a series that were booked at once, each with a registration of its own; a
 course is a series sold only as a whole. It is one order: rebookings are followed to the current
 registration. A ticket that is transferred leaves it, but its price stays in the order if that has an invoice.
-Amounts are in minor units.
+Amounts are in minor units, and `registration.seats` holds the tickets.
 """
 
 from __future__ import annotations
@@ -87,8 +87,11 @@ class BookedOccurrence(NamedTuple):
 
 
 class OrderOccurrences(NamedTuple):
-    """What a payment for an order is for. Its buyer has `held`. Other people have `transferred`, which are
-    on the buyer's invoice: the buyer sees only their amounts."""
+    """The occurrences that an order pays for.
+
+    The buyer still holds those in `held`. Those in `transferred` belong to other people but remain on the
+    buyer's invoice, and the buyer sees only their amounts.
+    """
 
     order: str
     held: list[BookedOccurrence]
@@ -100,12 +103,12 @@ class OrderOccurrences(NamedTuple):
 
     @property
     def total_minor(self) -> int:
-        """What the active occurrences cost."""
+        """The total price of the active occurrences."""
         held = booking_statement(occurrence for occurrence in self.held if occurrence.is_active)
         return held.total_minor + sum(statement.total_minor for statement in self._transferred().values())
 
     def transferred_due(self) -> dict[str, int]:
-        """What the order owes in each registration of another holder."""
+        """Return the order's amount due for each transferred registration, by registration id."""
         statements = self._transferred().items()
         return {key: statement.due_minor for key, statement in statements if statement.due_minor}
 
@@ -156,21 +159,21 @@ class BookingLookup:
             await self._rebooking_history(event.organizer, entry.registration)
             for entry in booking.value.registrations()
         ]
-        buyers = [
+        untransferred = [
             history for history in histories if history and not any(step.is_passed_on for step in history)
         ]
-        if not any(step.id == registration.id for history in buyers for step in history):
+        if not any(step.id == registration.id for history in untransferred for step in history):
             return only_this  # a new holder has rebooked it
         occurrences = {
             current.id: await self._with_event(current)
-            for *_, current in buyers
+            for *_, current in untransferred
             if await is_same_person(self._ports.vault, registration, current)
         }
         occurrences[registration.id] = only_this[0]
         return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
 
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
-        """The occurrences of the present holder's order, or of that of a previous holder."""
+        """Return the occurrences of `order`, which defaults to the order of the current holder."""
         order = order or order_of(registration)
         related = await self._handed_over(registration)
         holding = next((other for other in (registration, *related) if order_of(other) == order), None)
@@ -194,7 +197,7 @@ class BookingLookup:
         )
 
     async def _handed_over(self, registration: Registration) -> list[Registration]:
-        """The registrations of a booking, and all that seats went to from them, whoever holds these."""
+        """Return a booking's registrations, and all that received its tickets by transfer or rebooking."""
         if registration.booking is UNSET or registration.payment is UNSET:
             return []
         organizer = (await self._event_cache.find(registration.event)).event.organizer
@@ -218,11 +221,11 @@ class BookingLookup:
         return await holds_pass(self._ports.queries, self._ports.vault, visit)
 
     async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
-        """The occurrences whose refunds are shown as one sum with this registration's.
+        """Return the occurrences whose refunds are shown as one sum with this registration's.
 
-        For a registration that is cancelled and was paid, these are the booking's paid and cancelled ones
-        whose cancellation fee is equally decided or undecided. For a course without any active occurrence
-        they are all cancelled ones, whichever the payment was recorded on. Otherwise only its own.
+        A cancelled, paid registration is grouped with the booking's other cancelled, paid ones whose fee is
+        in the same state (decided or undecided). In a course with no active occurrence, all cancelled ones
+        are grouped, wherever the payment was recorded. Any other registration stands alone.
         """
         this_occurrence = await self._with_event(registration)
         if registration.status is not RegistrationStatus.CANCELLED:
@@ -248,8 +251,10 @@ class BookingLookup:
         return same_state if this_occurrence.was_paid else [this_occurrence]
 
     async def cancellation_fees(self, occurrences: Sequence[BookedOccurrence], now_ms: int) -> dict[str, int]:
-        """Each registration's share of the cancellation fee if all are cancelled now: see `course_fees`.
-        Empty unless they are a course."""
+        """Return each registration's share of a course's cancellation fee if all are cancelled now.
+
+        The result is empty unless the occurrences form a course. See `course_fees`.
+        """
         fees = course_fees(
             [(occurrence.event.spec, occurrence.registration) for occurrence in occurrences], now_ms
         )
@@ -277,15 +282,18 @@ class BookingLookup:
         return ids
 
     async def _original_booking(self, organizer: str, booking: str) -> Record[Booking] | None:
-        """A booking; for the booking of a rebooking, the original one."""
+        """Load a booking, or the original booking if this one was created by a rebooking."""
         record = await self._bookings.get(organizer, booking)
         if record is not None and record.value.instead_of:
             return await self._bookings.get(organizer, record.value.instead_of)
         return record
 
     async def settle_after_payment(self, paid: Registration, shares: Iterable[DecidedCommand]) -> None:
-        """Make an unfinished booking due once all shares of a payment are recorded. One that was released is
-        opened again if the payment has reinstated occurrences, so that it ends with all or none."""
+        """Schedule an unfinished booking for processing, once all shares of a payment are recorded.
+
+        A released booking is reopened if the payment reinstated occurrences, so that it ends with all or
+        none.
+        """
         organizer = (await self._event_cache.find(paid.event)).event.organizer
         confirmed = {
             share.decision.subject
@@ -329,7 +337,7 @@ class BookingLookup:
 async def without_cancelled_events(
     event_cache: EventCache, registrations: Sequence[Registration]
 ) -> list[Registration]:
-    """These registrations without those whose event the organizer cancelled."""
+    """Return the registrations whose event is not cancelled."""
     return [
         registration
         for registration in registrations
@@ -344,8 +352,10 @@ async def decrypt_contact(vault: Vault, registration: Registration) -> Person | 
 
 
 async def is_same_person(vault: Vault, registration: Registration, other: Registration) -> bool:
-    """Whether two related registrations have the same e-mail address, so that the link of one may lead to the
-    other. An address correction reaches them one at a time."""
+    """Return whether two related registrations have the same e-mail address.
+
+    Only then may the link of one give access to the other. An address correction updates them one at a time.
+    """
     is_one_booking = registration.booking is not UNSET and registration.booking == other.booking
     if registration.id == other.id or (is_one_booking and registration.holder == other.holder == 1):
         return True
@@ -356,7 +366,7 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
 
 
 async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
-    """Whether the holder of a visit's ticket has the pass that it was booked with, and so gets it back."""
+    """Return whether the holder of a visit's ticket also holds the pass that it was booked with."""
     visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
     return (
         visit_pass is not None
@@ -383,8 +393,10 @@ def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
 def refund_and_fee_if_cancelled(
     occurrences: Sequence[BookedOccurrence], fees: Mapping[str, int], now_ms: int
 ) -> tuple[int, int]:
-    """The refund and the cancellation fee if these occurrences are cancelled now, as far as they are known.
-    The refund includes overpayments. `fees`: see `BookingLookup.cancellation_fees`."""
+    """Return the known refund and cancellation fee if these occurrences are cancelled now.
+
+    The refund includes overpayments. `fees` is the result of `BookingLookup.cancellation_fees`.
+    """
     refund_minor = fee_minor = 0
     for registration, event in occurrences:
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
@@ -422,7 +434,7 @@ def total_amount_due(occurrences: Sequence[BookedOccurrence]) -> int:
 
 
 def total_reversible_cash(occurrences: Sequence[BookedOccurrence]) -> int:
-    """The cash that can be reversed as a mistake: of each occurrence, its last payment if that was cash."""
+    """Return the cash that can be reversed as a mistake: each occurrence's last payment, if it was cash."""
     lines = (occurrence.statement.reversible for occurrence in occurrences)
     return sum(line.held_minor for line in lines if line and line.payment.source is MoneySource.AT_DOOR)
 

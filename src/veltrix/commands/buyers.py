@@ -1,4 +1,4 @@
-"""Finds the person behind an order: the buyer of its charges, and the payer of payments that name it."""
+"""Finds the buyer of an order, who differs from the current holder after a ticket transfer."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, B
 
 
 def version_when_held(buyer: BuyerContact) -> int:
-    """The holder version with which the buyer held their registration last."""
+    """Return the holder version (a counter of transfers) at which the buyer last held the registration."""
     account = buyer.registration.account
     if buyer.is_holder or account is UNSET:
         return buyer.holder

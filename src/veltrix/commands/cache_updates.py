@@ -10,7 +10,7 @@ from veltrix.domain.facts import NumberedFact
 
 
 class CacheUpdates:
-    """Facts may arrive twice: with a reply, and from the feed."""
+    """Applies facts to the caches. A fact may arrive twice: with a reply, and from the feed."""
 
     def __init__(self, event_cache: EventCache, waitlists: WaitlistPositions) -> None:
         self._event_cache = event_cache

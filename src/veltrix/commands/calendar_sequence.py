@@ -1,4 +1,7 @@
-"""UID and SEQUENCE of calendar entries that no fact causes. `notification/mail/calendar.py` explains them."""
+"""Computes the iCalendar UID and SEQUENCE for calendar entries that are not triggered by a fact.
+
+`notification/mail/calendar.py` explains the numbering.
+"""
 
 from __future__ import annotations
 
@@ -8,17 +11,20 @@ from veltrix.ports.queries import Queries
 
 
 async def latest_sequence(queries: Queries, entry: CachedEvent) -> int:
-    """At least that of every mail about the event so far."""
+    """Return a SEQUENCE that is at least as high as that of every mail about the event so far."""
     head, view = await queries.head(entry.partition), await queries.event(entry.event.id)
     return 0 if head is None or view is None else head.next_seq - 1 + view.counters.seats_skipped
 
 
 def entry_identity(
-    registration: str, seat: int | None, person: Person | None, sequence: int
+    registration: str, ticket_number: int | None, person: Person | None, sequence: int
 ) -> tuple[str, int]:
-    """UID and SEQUENCE for the guest on a `seat`, or else for the contact, whose entry follows rebookings."""
-    if seat is not None:
-        return f"{registration}-{seat}", sequence
+    """Return the UID and SEQUENCE for a ticket's guest, or for the contact if no ticket is given.
+
+    The contact's calendar entry follows rebookings.
+    """
+    if ticket_number is not None:
+        return f"{registration}-{ticket_number}", sequence
     return (
         (registration, sequence)
         if person is None

@@ -1,5 +1,8 @@
-"""Looks up the access codes that registrants enter, and throttles wrong guesses. An access code unlocks
-categories or gives a discount; it is either chosen by the organizer or a generated single-use code."""
+"""Looks up the access codes that registrants enter, and throttles wrong guesses.
+
+An access code unlocks ticket types or gives a discount. It is either chosen by the organizer or generated for
+a single use.
+"""
 
 from __future__ import annotations
 

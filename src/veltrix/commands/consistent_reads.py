@@ -1,4 +1,4 @@
-"""Repeats a ledger read that found nothing after a read barrier, so that a 404 is never caused by stale data.
+"""Retries an empty ledger read behind a read barrier, so that stale data never causes a 404.
 
 A former primary that was cut off may serve reads for a moment without the newest commits. Anybody can request
 unknown ids, so all waiting requests share one barrier at a time.

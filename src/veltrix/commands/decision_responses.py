@@ -1,5 +1,8 @@
-"""Builds the HTTP response to an accepted command from its decision, depending on the kind of command. A
-retried request gets the same response. `generated_key` is the Idempotency-Key if the server generated it."""
+"""Builds the HTTP response to an accepted command from its decision.
+
+A retried request gets the same response. `generated_key` is the Idempotency-Key if the server generated it,
+and `registration.seats` holds the tickets and add-ons.
+"""
 
 from __future__ import annotations
 
@@ -90,24 +93,26 @@ class DecisionResponses:
         }
 
     async def build(
-        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+        self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """Without an `api_key` for its event, a registration is shown as its holder sees it, but without
-        personal data: a decision stays readable after the holder's link has been replaced."""
-        decision = settled.decision
+        """Build the response for the command's kind.
+
+        Without an `api_key` for its event, a registration is shown as its holder sees it, but without
+        personal data, because a decision stays readable after the holder's link has been replaced.
+        """
+        decision = decided.decision
         if api_key and not (api_key.organizer == decision.organizer and api_key.sees(decision.event)):
             api_key = None
         if decision.kind == "register":
-            return await self._registered(settled, generated_key, api_key)
+            return await self._registered(decided, generated_key, api_key)
         if decision.kind in REGISTRATION_KINDS:
-            return await self._changed(settled, generated_key, api_key)
+            return await self._changed(decided, generated_key, api_key)
         if decision.kind in EVENT_KINDS:
-            return await self._event(settled, generated_key, api_key)
-        return await self._by_kind[decision.kind](settled, generated_key)
+            return await self._event(decided, generated_key, api_key)
+        return await self._by_kind[decision.kind](decided, generated_key)
 
     async def _add_readable(self, body: RegistrationOut, registration: Registration, api_key: ApiKey) -> None:
-        """Add what the key would get by reading the registration. The command has succeeded, so an
-        unavailable store only leaves these fields out."""
+        """Add the fields that the API key may read. They are left out if a store is unavailable."""
         if not has_scope(api_key, Scope.READ):
             return
         with suppress(PortError):
@@ -117,10 +122,10 @@ class DecisionResponses:
             await self._notes.add_to(event.organizer, [body])
 
     async def _registered(
-        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+        self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """A new registration with its link."""
-        own_fact = settled.own
+        own_fact = decided.own
         assert own_fact is not None, "a registration has its fact"
         registration = own_fact.fact.registration
         assert registration is not None, "a registration has its fact"
@@ -133,7 +138,7 @@ class DecisionResponses:
         if api_key:
             registration_body.order = order_of(registration)
             await self._add_readable(registration_body, registration, api_key)
-        if len(registration.seats) > 1:  # an add-on is not the only seat
+        if len(registration.seats) > 1:  # an add-on always comes with a ticket
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, own_fact.partition)
             )
@@ -141,17 +146,17 @@ class DecisionResponses:
             registration_body,
             link,
             self._links.page(link),
-            decision_ref(settled.decision),
+            decision_ref(decided.decision),
         )
         if generated_key is not None:
             body.idempotency_key = generated_key
         return json_response(body, 201, [(b"location", f"/v1/registrations/{link}".encode())])
 
     async def _event(
-        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+        self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """An event that was created or changed."""
-        own_fact, decision = settled.own, settled.decision
+        """Build the response for an event that was created or changed."""
+        own_fact, decision = decided.own, decided.decision
         event = own_fact.fact.event_after if own_fact is not None else None
         if event is None:  # the command changed nothing
             view = await self._queries.event(decision.event)
@@ -171,19 +176,19 @@ class DecisionResponses:
         body = event_out(event, self._links.event_page(event.id), full=True, hashes=hashes)
         return json_response(body, 201 if created else 200, headers)
 
-    async def _deleted(self, settled: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+    async def _deleted(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
         return JsonResponse(204)
 
     async def _changed(
-        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+        self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """A changed registration.
+        """Build the response for a changed registration.
 
         It includes ticket codes, with two exceptions. The response to a ticket transfer goes to the previous
         holder. And if the command changed nothing, the current registration is read, which may have a new
         holder by now.
         """
-        own_fact, decision = settled.own, settled.decision
+        own_fact, decision = decided.own, decided.decision
         registration = own_fact.fact.registration if own_fact is not None else None
         ticket_signer = None if registration is None or decision.kind == "transfer" else self._signer
         if registration is None:
@@ -206,8 +211,8 @@ class DecisionResponses:
             body.idempotency_key = generated_key
         return json_response(body, 200, [(b"etag", etag(registration.version))])
 
-    async def _checked_in(self, settled: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
-        own_fact = settled.own
+    async def _checked_in(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+        own_fact = decided.own
         assert own_fact is not None and own_fact.fact.registration is not None, "a check-in has its fact"
         registration, number = own_fact.fact.registration, own_fact.fact.seat
         index, ticket = next(
@@ -222,7 +227,7 @@ class DecisionResponses:
             ticket.category,
             checked_in_at,
             attendee_out(registration, index, personal_data),
-            decision_ref(settled.decision),
+            decision_ref(decided.decision),
             [key for key in registration.admitted_to(ticket.number) if key != ticket.category] or UNSET,
             balance_out(registration, statement_of(event, registration)),
             check_ins_out(ticket),
@@ -232,8 +237,8 @@ class DecisionResponses:
         )
         return json_response(body)
 
-    async def _erased(self, settled: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
-        body = Erased(True, settled.decision.event, decision_ref(settled.decision))
+    async def _erased(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+        body = Erased(True, decided.decision.event, decision_ref(decided.decision))
         if generated_key is not None:
             body.idempotency_key = generated_key
         return json_response(body)

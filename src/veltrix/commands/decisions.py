@@ -59,21 +59,20 @@ class DecisionOperations:
         request.query()
         preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self._submitter.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
-        settled = await self.wait_for_decision(receipt, fingerprint, wait_s)
-        if settled is None:
+        decided = await self.wait_for_decision(receipt, fingerprint, wait_s)
+        if decided is None:
             progress = self._submitter.gateway.progress[receipt.partition]
             queued = QueuedCommand(receipt.partition, receipt.offset, progress.queue_position(receipt.offset))
             response = self._submitter.undecided(queued, receipt.command, fingerprint)
         else:
-            response = await self._submitter.decided(request, settled)
+            response = await self._submitter.decided(request, decided)
             response.status = 200
         if preferred.applied:
             response.headers.append((b"preference-applied", preferred.applied))
         return response
 
     def receipt(self, request: HttpRequest) -> tuple[Receipt, str]:
-        """The receipt in the path, and the prefix of the request's fingerprint. Raises `Problem`
-        unknown_decision."""
+        """Parse the path's token into a receipt and a fingerprint prefix, or raise `Problem`."""
         parsed = self._links.read_receipt(request.params["token"])
         if parsed is None or parsed[0].partition >= len(self._submitter.gateway.progress):
             raise Problem("unknown_decision")
@@ -85,13 +84,13 @@ class DecisionOperations:
         """Wait for the decision; None on timeout. Raises `Problem`."""
         reply = self._submitter.gateway.watch(receipt.command)
         try:
-            settled = await self._read(receipt, fingerprint)
+            decided = await self._read(receipt, fingerprint)
             if (
-                settled is not None
+                decided is not None
                 or wait_s <= 0
                 or self._submitter.gateway.held >= self._settings.current.held_requests_max
             ):
-                return settled
+                return decided
             self._submitter.gateway.held += 1
             try:
                 await self._submitter.gateway.wait_until_passed(
@@ -104,24 +103,28 @@ class DecisionOperations:
             self._submitter.gateway.unwatch(receipt.command, reply)
 
     async def _read(self, receipt: Receipt, fingerprint: str) -> DecidedCommand | None:
-        """Read the ledger. If the partition has passed the command without a decision, it was never
-        appended."""
-        settled = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
-        if settled is not None:
-            settled.replayed = receipt.offset not in (settled.decision.offset, OFFSET_UNKNOWN)
-            if settled.own is None and settled.decision.outcome is Outcome.ACCEPTED:
-                await self._check_holder(settled.decision)
-            return settled
+        """Read the decision from the ledger, or return None if it is still pending.
+
+        Raises `Problem` unknown_decision if the partition is past the offset: the command was never appended.
+        """
+        decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
+        if decided is not None:
+            decided.replayed = receipt.offset not in (decided.decision.offset, OFFSET_UNKNOWN)
+            if decided.own is None and decided.decision.outcome is Outcome.ACCEPTED:
+                await self._check_holder(decided.decision)
+            return decided
         if receipt.offset < self._submitter.gateway.progress[receipt.partition].next_offset:
             head = await self._queries.head(receipt.partition)
-            settled = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
-            if settled is None and head is not None and head.next_offset > receipt.offset:
+            decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
+            if decided is None and head is not None and head.next_offset > receipt.offset:
                 raise Problem("unknown_decision")
-        return settled
+        return decided
 
     async def _check_holder(self, decision: Decision) -> None:
-        """The response to a command that changed nothing has the current registration. Raises `Problem`
-        link_replaced if it was transferred since: the previous holder must not see it."""
+        """Raise `Problem` link_replaced if the registration was transferred after the decision.
+
+        The response to a no-op command shows the current registration, which a previous holder must not see.
+        """
         if not decision.subject.startswith(REGISTRATION):
             return
         registration = await self._queries.registration(decision.subject)

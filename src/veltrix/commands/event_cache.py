@@ -33,10 +33,9 @@ _log = get_logger("registration")
 
 
 class CachedEvent:
-    """An event with what commands about it need: its partition, its keyed hashes, and the generator of
-    command ids for public registrations.
+    """A cached event with its partition, its keyed hashes and the id generator for public registrations.
 
-    `stale`: facts may have been missed, so the entry must be reloaded.
+    `stale` is set if facts may have been missed, so that the entry must be reloaded.
     """
 
     __slots__ = ("event", "hashes", "partition", "public_ids", "stale")

@@ -1,4 +1,4 @@
-"""What lower packages need to know about series, invoices and online payments, which they may not import."""
+"""Protocols through which lower-level packages use features that they may not import, such as series."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from veltrix.ports.access import ApiKey
 
 
 class SeriesReader(Protocol):
-    """Implemented by `series.records.SeriesStore`. A course is a series that is sold only as a whole."""
+    """Read access to series (repeating events). A course is a series that is sold only as a whole.
+
+    Implemented by `series.records.SeriesStore`.
+    """
 
     async def exists(self, organizer: str, series: str) -> bool:
         """Whether the series exists. Events still name a series that was dissolved."""
@@ -31,34 +34,34 @@ class SeriesReader(Protocol):
 
 
 class OnlineSales(Protocol):
-    """Implemented by `payments.online.accounts.AccountStore`."""
+    """Checks for online payment support. Implemented by `payments.online.accounts.AccountStore`."""
 
     async def sells_online(self, organizer: str) -> bool:
-        """Whether the organizer has an account for online payments, even if only in practice mode."""
+        """Whether the organizer has an account for online payments, even if only in test mode."""
 
     async def accepts_real_payments(self, event: Event) -> bool:
         """Whether buyers can pay for the event online with real money."""
 
 
 class OrderInvoices(Protocol):
-    """Implemented by `invoices.bills.Bills`."""
+    """Looks up the invoices of orders. Implemented by `invoices.bills.Bills`."""
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
         """Whether another registration has an open invoice for the order of this one's holder."""
 
 
 class EventRecords(Protocol):
-    """Implemented by `invitations.removal.InvitationRemoval`."""
+    """Deletes an event's records with it. Implemented by `invitations.removal.InvitationRemoval`."""
 
     def deleting(self, key: ApiKey, event: Event) -> AbstractAsyncContextManager[None]:
-        """Surrounds the command that deletes an event. If it is accepted, the event's records are deleted."""
+        """Return a context for the delete command. If that is accepted, the event's records are deleted."""
 
 
 class HelperLinks(Protocol):
-    """Implemented by `door.access.DoorAccess`."""
+    """Access to the check-in links of door helpers. Implemented by `door.access.DoorAccess`."""
 
     async def following_links(self, event: Event) -> Sized:
-        """The helpers' links whose expiry follows the event."""
+        """Return the helper links whose expiry depends on the event's end."""
 
     async def keep_links(self, event: Event, ends_ms: int) -> None:
-        """Called before the event gets a new end, so that its links are stored until then."""
+        """Keep the event's links stored until `ends_ms`. Call this before changing the event's end."""

@@ -51,8 +51,11 @@ _DECIDED_BEFORE: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
 @dataclass(slots=True)
 class DecidedCommand:
-    """A command's decision. `own` is the fact that the response is built from, if there is one. `replayed`:
-    the decision was made for an earlier request."""
+    """A command's decision.
+
+    `own` is the fact that the response is built from, if any. `replayed` is True if the decision was made for
+    an earlier request.
+    """
 
     decision: Decision
     own: NumberedFact | None
@@ -82,8 +85,11 @@ class CommandGateway:
         on_progress: Callable[[PartitionProgress], None],
         on_sweep: Callable[[], None],
     ) -> None:
-        """`on_fact` is called with the fact of each reply, `on_progress` when more commands of a partition
-        are decided, and `on_sweep` every 0.5 s."""
+        """Set up the gateway and its callbacks.
+
+        `on_fact` is called with the fact of each reply, `on_progress` when more commands of a partition are
+        decided, and `on_sweep` every 0.5 s.
+        """
         log, queries, replies, clock = ports.log, ports.queries, ports.replies, ports.clock
         self._log = log
         self._queries = queries
@@ -140,7 +146,7 @@ class CommandGateway:
         trace: str,
         standing: QueueEntry | None = None,
     ) -> DecidedCommand | QueuedCommand:
-        """Append a command and wait up to `wait_s` for its decision. Sets the offset of `standing`.
+        """Append a command and wait up to `wait_s` for its decision. Sets `queue_entry.offset`.
 
         Raises `Problem`: upgrade_in_progress, overloaded or event_busy (nothing was appended),
         outcome_unknown, key_reused, unavailable.
@@ -212,8 +218,7 @@ class CommandGateway:
             await asyncio.sleep(_ADOPTION_POLL_S)
 
     async def require_rules_for(self, partition: int, command: Command) -> None:
-        """Raise `Problem` upgrade_in_progress if `append_and_wait` would. For work that begins before its
-        command is appended."""
+        """Raise `Problem` upgrade_in_progress if `append_and_wait` would, so that callers can fail early."""
         await self.require_rules(partition, required_rules(command))
 
     async def _for_rules_of(self, partition: int, envelope: Envelope) -> Envelope:
@@ -408,7 +413,7 @@ class CommandGateway:
     async def _resolve_duplicate(
         self, envelope: Envelope, decision: Decision, progress: PartitionProgress, offset: int
     ) -> DecidedCommand | QueuedCommand:
-        """The command's id was decided before: for the same request, or for another one with the same key."""
+        """Return the original decision of a repeated command, or raise `Problem` if its key was reused."""
         if decision.outcome is Outcome.KEY_REUSED:
             sometimes("desk.key_reused")
             raise Problem("key_reused")
@@ -433,19 +438,18 @@ class CommandGateway:
     async def _after_timeout(
         self, envelope: Envelope, progress: PartitionProgress, offset: int
     ) -> DecidedCommand | QueuedCommand:
-        """Waiting timed out. If the partition has passed the command, only the reply is missing: read it
-        back."""
+        """Handle a timeout: read the decision from the ledger if only the reply was lost."""
         if offset < progress.next_offset:
             try:
                 async with self._read_back_slots:
-                    settled = await self.first_decision(envelope.id, envelope.fingerprint)
+                    decided = await self.first_decision(envelope.id, envelope.fingerprint)
             except PortError:
-                settled = None
-            if settled is not None:
+                decided = None
+            if decided is not None:
                 sometimes("desk.read_back")
                 self._meters.waited("read_back", 0.0)
-                settled.replayed = settled.decision.offset != offset
-                return settled
+                decided.replayed = decided.decision.offset != offset
+                return decided
         return QueuedCommand(progress.partition, offset, progress.queue_position(offset))
 
 

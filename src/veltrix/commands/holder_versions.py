@@ -1,4 +1,7 @@
-"""Finds holder versions where the ledger must say which ones a restore has skipped."""
+"""Resolves holder versions, consulting the ledger for the versions that a restore has skipped.
+
+A holder version is a counter that rises with each ticket transfer, which invalidates older links and codes.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +11,23 @@ from veltrix.web.links import Links, TicketClaim
 
 
 async def verify_ticket(links: Links, queries: Queries, event: str, text: str) -> TicketClaim | None:
-    """None if the text is not a ticket code of the event. Most codes need no read."""
+    """Verify a ticket code of the event, returning None if it is invalid. Most codes need no ledger read."""
     return links.verify_ticket(event, text) or links.verify_ticket(event, text, await _floors(queries, event))
 
 
 async def following_holder(
-    queries: Queries, event: str, registration_id: str, seat: int | None, holder: int
+    queries: Queries, event: str, registration_id: str, ticket_number: int | None, holder: int
 ) -> int:
-    """The version that has replaced `holder`, or will if that is not decided yet. It is the registration's
-    unless a seat is named. A registration that is split off follows version 0."""
+    """Return the holder version that has replaced `holder`, or will once the transfer is decided.
+
+    The version is the ticket's if `ticket_number` is given, and otherwise the registration's. A registration
+    that is split off follows version 0.
+    """
     registration = await queries.registration(registration_id)
     if registration is not None:
-        current = next((ticket for ticket in registration.seats if ticket.number == seat), registration)
+        current = next(
+            (ticket for ticket in registration.seats if ticket.number == ticket_number), registration
+        )
         if current.holder > holder:
             return version_after(holder, current.holder_skips)
     return max([holder + 1, *await _floors(queries, event)])

@@ -20,7 +20,7 @@ _SAMPLE_MAX: Final = 10_000
 
 
 class Stage(IntEnum):
-    """How far the visit that a request belongs to has come."""
+    """The stage of a buyer's visit that a request belongs to, which determines its priority."""
 
     ARRIVAL = auto()
     ORDER = auto()
@@ -41,9 +41,11 @@ class QueueEntry:
 
 
 class _Queue:
-    """Lets `per_step()` requests go on in each iteration of the event loop, in arrival order. One passes the
-    others if none of them has the same subject. While a queue in `yields_to` has a backlog, this one's
-    backlog skips most iterations, but never all."""
+    """A FIFO queue that releases `per_step()` requests in each iteration (step) of the event loop.
+
+    A request may bypass the queue if no waiting request has the same subject. While a queue in `yields_to`
+    has a backlog, this queue skips most steps, but is never starved.
+    """
 
     def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
         self.arrived = 0
@@ -128,17 +130,16 @@ class Intake:
         """Whether any registration is waiting to start."""
         return bool(self._unstarted.waiting_for or self._unread.waiting_for)
 
-    def ahead(self, standing: QueueEntry) -> int:
+    def ahead(self, queue_entry: QueueEntry) -> int:
         """How many registrations arrived before this one and have not started."""
-        return max(0, standing.number - self._unstarted.left)
+        return max(0, queue_entry.number - self._unstarted.left)
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
-        """Wait until any work may be spent on a request. One that is no registration waits only behind a
-        crowd for the same route and event."""
+        """Wait until a request may be parsed. Other than orders, requests queue by route and event."""
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
     def wait_for_turn(self, event: str, standing: QueueEntry | None = None) -> Awaitable[None]:
-        """Wait until this registration may start. Sets the number of `standing`."""
+        """Wait until this registration may start, and set `queue_entry.number`."""
         return self._unstarted.wait(event, standing)
 
     def _starts_per_step(self) -> int:
@@ -146,24 +147,26 @@ class Intake:
 
 
 class DemandEstimator:
-    """Counts the requested tickets by category, over this process's most recent registrations."""
+    """Counts the requested tickets by ticket type, over this process's most recent registrations."""
 
     def __init__(self) -> None:
         self._registrations = 0
         self._seats: dict[str, Counter[str]] = {}
 
-    def add(self, event: str, categories: Iterable[str]) -> None:
-        """Count a registration that requests tickets of these categories."""
+    def add(self, event: str, ticket_types: Iterable[str]) -> None:
+        """Count a registration that requests tickets of these types."""
         if self._registrations >= _SAMPLE_MAX:
             self._registrations, self._seats = 0, {}
         self._registrations += 1
-        seat_counts = self._seats.get(event)
-        if seat_counts is None:
-            seat_counts = self._seats[event] = Counter()
-        for category in categories:
-            seat_counts[category] += 1
+        ticket_counts = self._seats.get(event)
+        if ticket_counts is None:
+            ticket_counts = self._seats[event] = Counter()
+        for ticket_type in ticket_types:
+            ticket_counts[ticket_type] += 1
 
     def estimate(self, event: str, registrations: int) -> dict[str, int]:
-        """The estimated tickets of each category of an event that this many registrations request."""
+        """Estimate how many tickets of each type of the event this many registrations request."""
         scale = registrations / max(1, self._registrations)
-        return {category: round(seats * scale) for category, seats in self._seats.get(event, {}).items()}
+        return {
+            ticket_type: round(count * scale) for ticket_type, count in self._seats.get(event, {}).items()
+        }

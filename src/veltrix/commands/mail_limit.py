@@ -69,23 +69,26 @@ _WITH_RECEIPT: Final = (
 
 
 class Allowance(StrEnum):
-    """Each is counted separately, so that using up one takes nothing from the others."""
+    """A kind of mail with its own daily quota per mailbox."""
 
     TICKETS = "tickets"
-    """Registrations and transferred tickets. Beyond it, their mails are combined."""
+    """Registrations and transferred tickets. Over the limit, their mails are combined."""
     ADDRESSES = "addresses"
-    """Confirmations to a newly typed address. Refused."""
+    """Confirmations to a newly entered address. Over the limit, the request is refused."""
     INVOICES = "invoices"
-    """Rewritten invoices. Refused."""
+    """Reissued invoices. Over the limit, the request is refused."""
     RECEIPTS = "receipts"
-    """Confirmations of a change. The change is made without a mail."""
+    """Confirmations of a change. Over the limit, the change is made without a mail."""
     LINKS = "links"
-    """Tickets and links that are sent again. They are not sent: the earlier mails have the same."""
+    """Resent tickets and links. Over the limit they are dropped, since earlier mails contain them."""
 
 
 class MailRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A request for `mails` mails. `id` is the same when it is repeated; if it is a command's, it does not
-    count once that is refused. `event` is set for a registration."""
+    """A request to send `mails` mails. `event` is set for a registration.
+
+    A retry has the same `id`. If that is a command id, the request stops counting when the command is
+    refused.
+    """
 
     allowance: Allowance
     id: str
@@ -109,7 +112,7 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Seen(NamedTuple):
-    """When this process first had a ticket for a mailbox, and that request until it is stored."""
+    """The time of a mailbox's first ticket mail in this process, and its request if not yet stored."""
 
     at_ms: int
     unstored: MailRequest | None
@@ -138,8 +141,10 @@ class MailLimit:
     async def check_registration(
         self, envelope: Envelope, emails: Iterable[str], first: Envelope | None = None
     ) -> None:
-        """Count the mails to a registration's contact and guests, and mark in the command who is beyond the
-        limit. The dates of a booking count once, as its `first`."""
+        """Count the mails to a registration's contact and guests, and mark those over the limit.
+
+        All occurrences of a booking count once, under the command `first`.
+        """
         if self._applies_to(envelope):
             first = first or envelope
             request = self._request(Allowance.TICKETS, first, first.event)
@@ -158,7 +163,7 @@ class MailLimit:
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
 
     async def mark_rebooking(self, envelope: Envelope, old: Registration) -> None:
-        """Mark in the command of the new registration whom `check_rebooking` found beyond the limit."""
+        """Mark the people that `check_rebooking` found over the limit in the new registration's command."""
         if self._settings.current.limit_per_recipient:
             withheld = await self._withheld.recipients(envelope.organizer, [f"{old.id} {envelope.event}"])
             for mailboxes in withheld.values():
@@ -230,7 +235,10 @@ class MailLimit:
     async def _marked(
         self, envelope: Envelope, person_hash: str, box: EncryptedPayload, mailboxes: Sequence[str]
     ) -> EncryptedPayload:
-        """The combined mail is stored before the command, so no crash leaves a ticket without any mail."""
+        """Return the payload re-encrypted with the `combined` mark, if the person's mailbox is listed.
+
+        The combined mail is stored before the command, so that no crash leaves a ticket without any mail.
+        """
         organizer, event = envelope.organizer, envelope.event
         keys = await self._ports.vault.keys([box.key_id])
         person = decrypt_payload(box, event, keys.get(box.key_id))
@@ -255,8 +263,10 @@ class MailLimit:
             await self._withheld.add(envelope.organizer, envelope.id, withheld, request.at_ms)
 
     async def _admit(self, email: str, request: MailRequest, organizer: str = "") -> bool:
-        """The recipient may have lifted the limit for `organizer`. While the counts cannot be read or
-        written, everything is admitted."""
+        """Count the request, and return whether its mail may be sent.
+
+        The recipient may have lifted the limit for `organizer`. If the store fails, every mail is allowed.
+        """
         mailbox = self._withheld.mailbox(email)
         try:
             if request.allowance is Allowance.TICKETS and await self._is_first_here(mailbox, request):
@@ -269,8 +279,10 @@ class MailLimit:
             return True
 
     async def _is_first_here(self, mailbox: str, request: MailRequest) -> bool:
-        """Whether this is the first ticket of the day for a mailbox in this process. That one is kept only in
-        memory until a second comes, so that a rush reads and writes nothing."""
+        """Return whether this is the mailbox's first ticket mail of the day in this process.
+
+        The first request stays in memory until a second arrives, so that a rush needs no reads or writes.
+        """
         seen = self._seen.get(mailbox)
         if seen is not None and seen.at_ms > request.at_ms - limits.MAIL_LIMIT_WINDOW_MS:
             if seen.unstored is None:
@@ -305,8 +317,10 @@ class MailLimit:
         return False
 
     async def _still_counts(self, request: MailRequest, now_ms: int) -> bool:
-        """False for a command that was refused, such as for a sold-out event, or never reached the log, and
-        for a registration that real money has arrived for."""
+        """Return whether an earlier request still counts against the limit.
+
+        Commands that were refused or never reached the log do not, nor registrations paid with real money.
+        """
         if not request.is_command:
             return True
         decided = await self._ports.queries.decision(request.id)
@@ -331,7 +345,7 @@ def _names_new_holder(envelope: Envelope, registration: Registration) -> bool:
 
 
 def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[str, EncryptedPayload]:
-    """The contact and the guest whose seat is concerned, by their hashes."""
+    """Return the encrypted data of the contact and of the affected ticket's guest, by person hash."""
     command = envelope.body
     number = envelope.seat or getattr(command, "seat", None)
     tickets = {number} | {

@@ -1,4 +1,4 @@
-"""Finds the `Origin` of a visitor's order, by which the decider limits unpaid tickets."""
+"""Computes an order's `Origin` (hashes of network and mailbox), by which unpaid tickets are limited."""
 
 from __future__ import annotations
 
@@ -49,13 +49,13 @@ class Origins:
                 register.verifiable = True
 
     async def can_verify(self, entry: CachedEvent) -> bool:
-        """Whether a mail that asks for confirmation would leave."""
+        """Return whether the organizer's mail works, so that a verification mail can be sent."""
         return await self._mail_state(entry.event.organizer) is MailState.WORKING
 
     async def for_move(
         self, request: HttpRequest, entry: CachedEvent, registration: Registration
     ) -> Origin | UnsetType:
-        """The origin of a registration that has none yet, and may cost something after a move."""
+        """Return an origin for a free registration without one, because a move may give it a price."""
         network = self.network(request, entry)
         if network is UNSET or registration.origin is not UNSET or registration.has_price():
             return UNSET

@@ -97,7 +97,7 @@ class PartitionProgress:
         return len(offsets)
 
     def appended(self, offset: int, newcomer_to: str = "") -> None:
-        """A command was appended at this offset; `newcomer_to` is the event of a new registration."""
+        """Record an append at `offset`. For a new registration, `newcomer_to` is its event id."""
         if offset >= self.end_offset:
             self.end_offset = offset + 1
         if newcomer_to:
@@ -127,8 +127,7 @@ class PartitionProgress:
         return 0.0 if offset < self.next_offset else self.wait_s(self.queue_position(offset))
 
     def wait_s(self, ahead: int) -> float | None:
-        """The estimated time until `ahead` commands and one more are decided; None as for
-        `estimated_wait_s`."""
+        """Estimate the wait behind `ahead` commands, or return None if there is no useful estimate."""
         if self.rate_per_s <= 0:
             return None
         wait_s = (ahead + 1) / self.rate_per_s + self._ramp_up_left_s
@@ -233,11 +232,11 @@ _PER_STEP_MAX: Final = 64
 class _PollState:
     """What the last poll of a partition saw."""
 
-    __slots__ = ("asked_s", "next_offset")
+    __slots__ = ("next_offset", "polled_s")
 
     def __init__(self, now_s: float) -> None:
         self.next_offset = -1
-        self.asked_s = now_s
+        self.polled_s = now_s
 
 
 class OffsetPoller:
@@ -284,12 +283,12 @@ class OffsetPoller:
             poll_state.next_offset = progress.next_offset
             if (
                 is_stalled and (progress.undecided > 0 or waiting)
-            ) or now_s - poll_state.asked_s >= _IDLE_POLL_S:
-                due.append((poll_state.asked_s, partition))
+            ) or now_s - poll_state.polled_s >= _IDLE_POLL_S:
+                due.append((poll_state.polled_s, partition))
         return [partition for _, partition in sorted(due)[:_PER_STEP_MAX]]
 
     async def _poll(self, partition: int) -> None:
-        self._poll_states[partition].asked_s = self._clock.monotonic_s()
+        self._poll_states[partition].polled_s = self._clock.monotonic_s()
         head = await self._queries.head(partition)
         if head is not None:
             self._on_head(head)

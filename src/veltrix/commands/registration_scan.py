@@ -12,9 +12,10 @@ from veltrix.ports.queries import Filter, Queries
 async def scan_registrations(
     queries: Queries, wanted: Filter, page_size: int, after_arrival: int = -1
 ) -> AsyncIterator[list[Registration]]:
-    """Pages by arrival, none of them empty. Registrations that a draw moved behind the scan come last.
+    """Yield non-empty pages of registrations in arrival order.
 
-    A draw moves each entry once. So one that the first pass misses stays in place during the second.
+    A concurrent draw (lottery) can move entries to positions already scanned. It moves each entry only once,
+    so a second pass finds those, and yields them last.
     """
     view = await queries.event(wanted.event)
     if view is None or not view.event.has_pending_draw:

@@ -1,4 +1,4 @@
-"""Whether the registration service has started, and whether it is stopping."""
+"""The life cycle state of the registration service."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class ServiceState:
-    """Only `server.service.RegistrationService` changes it."""
+    """Life cycle flags, which only `server.service.RegistrationService` changes."""
 
     started: bool = False
     stopping: bool = False

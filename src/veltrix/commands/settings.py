@@ -17,7 +17,7 @@ from veltrix.web.rate_limits import BucketStore
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """`base_url` has no trailing slash."""
+    """The settings and hooks of a registration process. `base_url` has no trailing slash."""
 
     base_url: str = "http://127.0.0.1:8080"
     version: str = "0"

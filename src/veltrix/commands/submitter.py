@@ -41,8 +41,10 @@ canonical_json = msgspec.json.Encoder(order="deterministic").encode
 
 @dataclass(slots=True)
 class RequestIdentity:
-    """What a command's id is computed from, so that a retried request gets the same id. `key` is the
-    Idempotency-Key; `generated_key` says that the server generated it."""
+    """The inputs of a command's id, which are the same for a retried request.
+
+    `key` is the Idempotency-Key, and `generated_key` is True if the server generated it.
+    """
 
     route: str
     credential: str
@@ -96,16 +98,15 @@ class CommandSubmitter:
         self._clock = clock
 
     def request(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
-        """The request's identity. Without an Idempotency-Key one is generated, and returned in the
-        response."""
-        key, made = request.idempotency_key(), False
+        """Return the request's identity, generating an Idempotency-Key if the client sent none."""
+        key, is_generated = request.idempotency_key(), False
         if key is None:
-            key, made = generate_key(self.random_bytes.token), True
+            key, is_generated = generate_key(self.random_bytes.token), True
         if request.key is not None:
-            return RequestIdentity(route, request.key.id, key, made, Actor.ORGANIZER)
-        if not made and not is_strong_key(key):
+            return RequestIdentity(route, request.key.id, key, is_generated, Actor.ORGANIZER)
+        if not is_generated and not is_strong_key(key):
             raise Problem("weak_key")
-        return RequestIdentity(route, link or PUBLIC, key, made, Actor.REGISTRANT)
+        return RequestIdentity(route, link or PUBLIC, key, is_generated, Actor.REGISTRANT)
 
     def envelope(
         self,
@@ -144,7 +145,7 @@ class CommandSubmitter:
     async def submit_form(
         self, request: HttpRequest, envelope: Envelope, partition: int
     ) -> DecidedCommand | QueuedCommand:
-        """Append a page's command, and repeat it until it is decided or the request's patience ends."""
+        """Append the command of an HTML form, retrying until it is decided or the retry budget is used up."""
         gateway = self.gateway
         attempt = partial(gateway.append_and_wait, envelope, partition, gateway.wait_default_s, request.trace)
         return await request.patience.retry(attempt, lambda outcome: isinstance(outcome, QueuedCommand))
@@ -160,8 +161,8 @@ class CommandSubmitter:
     ) -> JsonResponse[Any]:
         """Append a command, wait for the decision as long as `Prefer` says, and build the response.
 
-        `location`: the URL to poll for a client that may not see the decision, which shows a whole
-        registration. `standing` receives the position of the command in the log.
+        `location` replaces the polling URL for a client that may not see the decision, which shows a whole
+        registration. `queue_entry` receives the command's offset in the log.
         """
         preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
@@ -209,8 +210,7 @@ class CommandSubmitter:
     async def decided(
         self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> JsonResponse[Any]:
-        """The response to a decision; always the same for the same decision. Raises `Problem` for a
-        refusal."""
+        """Build the response to a decision, which is the same on every retry. A refusal raises `Problem`."""
         decision = decided_command.decision
         if decision.outcome is not Outcome.ACCEPTED:
             raise self.refused(request, decided_command, generated_key)

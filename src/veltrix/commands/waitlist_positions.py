@@ -23,19 +23,27 @@ _PAGE: Final = 5_000
 class _CachedWaitlist:
     """The waitlist of one event.
 
-    `arrivals` has the sorted arrival numbers of registrations, `addons` (arrival, seat number) for each
-    category. `seats` has the waiting add-ons of each registration, to remove them when it changes. `changes`
-    buffers updates while the waitlist is loaded, and is None afterwards. `versions` has the latest version of
-    each registration that has waited, because a reply may arrive after newer facts.
+    `arrivals` holds the sorted arrival numbers of waitlisted registrations, and `addons` the sorted (arrival,
+    ticket number) pairs of each add-on type. `changes` buffers updates during loading, and is None
+    afterwards. `versions` holds each registration's latest version, because a reply may arrive after newer
+    facts.
     """
 
-    __slots__ = ("addons", "arrivals", "changes", "partition", "seats", "settled", "versions")
+    __slots__ = (
+        "addons",
+        "addons_by_registration",
+        "arrivals",
+        "changes",
+        "partition",
+        "settled",
+        "versions",
+    )
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
         self.arrivals: list[int] = []
         self.addons: dict[str, list[tuple[int, int]]] = {}
-        self.seats: dict[str, list[Ticket]] = {}
+        self.addons_by_registration: dict[str, list[Ticket]] = {}
         self.versions: dict[int, int] = {}
         self.changes: list[Registration] | None = []
         self.settled = asyncio.Event()
@@ -44,26 +52,29 @@ class _CachedWaitlist:
         """Update the lists from a registration. Idempotent."""
         if registration.version < self.versions.get(registration.arrival, 0):
             return
-        waits, waiting = registration.status is RegistrationStatus.WAITLISTED, waiting_addons(registration)
-        if waits or waiting or registration.arrival in self.versions:
+        is_waitlisted, waiting = (
+            registration.status is RegistrationStatus.WAITLISTED,
+            waiting_addons(registration),
+        )
+        if is_waitlisted or waiting or registration.arrival in self.versions:
             self.versions[registration.arrival] = registration.version
-        for ticket in self.seats.pop(registration.id, ()):
+        for ticket in self.addons_by_registration.pop(registration.id, ()):
             self.addons[ticket.kind].remove(_sort_key(ticket))
         if waiting:
-            self.seats[registration.id] = waiting
+            self.addons_by_registration[registration.id] = waiting
             for ticket in waiting:
                 insort(self.addons.setdefault(ticket.kind, []), _sort_key(ticket))
-        self._put_arrival(registration.arrival, waits)
+        self._put_arrival(registration.arrival, is_waitlisted)
 
-    def _put_arrival(self, arrival: int, waits: bool) -> None:
-        if waits and (not self.arrivals or arrival > self.arrivals[-1]):
+    def _put_arrival(self, arrival: int, is_waitlisted: bool) -> None:
+        if is_waitlisted and (not self.arrivals or arrival > self.arrivals[-1]):
             self.arrivals.append(arrival)
             return
         index = bisect_left(self.arrivals, arrival)
         present = index < len(self.arrivals) and self.arrivals[index] == arrival
-        if waits and not present:
+        if is_waitlisted and not present:
             insort(self.arrivals, arrival)
-        elif present and not waits:
+        elif present and not is_waitlisted:
             del self.arrivals[index]
 
 
@@ -96,9 +107,10 @@ class WaitlistPositions:
         return bisect_left(waitlist.arrivals, registration.arrival)
 
     async def addons_ahead(self, registration: Registration, partition: int) -> dict[int, int]:
-        """For each waiting add-on of a registration, by seat number: how many are ahead of it in its
-        category, as far as this process knows. Add-ons whose ticket is waitlisted too have no position
-        yet."""
+        """Return how many add-ons of the same type are ahead of each waiting one, by ticket number.
+
+        The counts come from this process's cache. Add-ons whose ticket is waitlisted have no position yet.
+        """
         waiting = waiting_addons(registration)
         waitlist = await self._waitlist(registration.event, partition) if waiting else None
         if waitlist is None:

@@ -20,7 +20,7 @@ class SecretUrl(SecretText):
         text = super().parse(value, base).reveal().strip()
         try:
             Url().parse(re.sub(r"//(?:[^/?]*@)?([^/?]*).*", r"//\1", text), base)
-        except Wrong:  # its words may quote the secret
+        except Wrong:  # the original message may quote the secret
             raise Wrong("is not a valid URL", 'write it like "https://chat.example.org/hooks/abc"') from None
         return Secret(text)
 

@@ -1,4 +1,7 @@
-"""Checks for contradictory settings, and warnings about unusual ones."""
+"""Checks for contradictory settings, and warnings about unusual ones.
+
+Each check yields tuples of the conflicting keys, the problem and its remedy.
+"""
 
 from __future__ import annotations
 
@@ -139,13 +142,13 @@ ENGINES: Final = ("kafka.bootstrap_servers", "postgres.hosts", "etcd.endpoints")
 
 
 def _cluster(values: Values) -> Found:
-    named = [key for key in ENGINES if values[key]]
+    configured = [key for key in ENGINES if values[key]]
     missing = [key for key in ENGINES if not values[key]]
-    if named and missing:
+    if configured and missing:
         yield (
-            (named[0], *missing),
+            (configured[0], *missing),
             "a cluster needs all three engines; a deployment on one machine needs none",
-            f"set {' and '.join(missing)}, or remove {' and '.join(named)}",
+            f"set {' and '.join(missing)}, or remove {' and '.join(configured)}",
         )
     if not missing and values["http.public_url"] is None and values["http.port"] == 0:
         yield (
@@ -176,8 +179,8 @@ def _kafka(values: Values) -> Found:
             "the login is not used",
             'set security to "sasl+tls", or remove them',
         )
-    beyond = [host for host in values["kafka.bootstrap_servers"] if not _is_local(host)]
-    if security == "sasl" and values["kafka.mechanism"] == "PLAIN" and beyond:
+    remote_hosts = [host for host in values["kafka.bootstrap_servers"] if not _is_local(host)]
+    if security == "sasl" and values["kafka.mechanism"] == "PLAIN" and remote_hosts:
         yield (
             ("kafka.mechanism", "kafka.security", "kafka.bootstrap_servers"),
             "the password would be sent unencrypted",
@@ -201,8 +204,8 @@ def _postgres(values: Values) -> Found:
             "set connect_timeout below statement_timeout",
         )
     hosts, vault_hosts = values["postgres.hosts"], values["postgres.vault_hosts"]
-    same = bool(set(hosts) & set(vault_hosts or hosts)) and hosts
-    if same and values["postgres.database"] == values["postgres.vault_database"]:
+    shares_host = bool(set(hosts) & set(vault_hosts or hosts)) and hosts
+    if shares_host and values["postgres.database"] == values["postgres.vault_database"]:
         yield (
             ("postgres.vault_database", "postgres.database"),
             "backups would contain the keys with the encrypted data, and erased people could be read there",
@@ -233,14 +236,14 @@ def _etcd(values: Values) -> Found:
         )
 
 
-def _certificates(values: Values, section: str, tls: bool, switch: str) -> Found:
+def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> Found:
     yield from _pair(values, section)
-    given = [key for key in ("ca_file", "certificate_file") if values[f"{section}.{key}"] is not None]
-    if given and not tls:
+    configured = [key for key in ("ca_file", "certificate_file") if values[f"{section}.{key}"] is not None]
+    if configured and not tls:
         yield (
-            (f"{section}.{given[0]}", switch),
+            (f"{section}.{configured[0]}", tls_setting),
             "certificates are only used with encryption",
-            f"enable TLS with {switch}, or remove the files",
+            f"enable TLS with {tls_setting}, or remove the files",
         )
 
 

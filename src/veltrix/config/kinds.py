@@ -18,7 +18,7 @@ type_names = {bool: "a boolean", int: "a whole number", float: "a number", str: 
 
 
 class Wrong(Exception):
-    """An invalid value. `what` continues "the value …"; `remedy` says what to do."""
+    """An invalid value. `what` completes the sentence "the value …", and `remedy` says what to do."""
 
     def __init__(self, what: str, remedy: str) -> None:
         super().__init__(what)
@@ -57,11 +57,11 @@ class Kind(Protocol):
         ...
 
     def parse(self, value: Any, base: Path) -> Any:
-        """Convert and check a value; raises `Wrong`. Relative paths start at `base`."""
+        """Convert and check a value; raises `InvalidSetting`. Relative paths start at `base`."""
         ...
 
     def from_text(self, text: str) -> Any:
-        """Convert the text of a variable or an option to a TOML value; raises `Wrong`."""
+        """Convert the text of a variable or an option to a TOML value; raises `InvalidSetting`."""
         ...
 
     def show(self, value: Any) -> Any:
@@ -71,19 +71,17 @@ class Kind(Protocol):
 
 def refuse_type(value: Any, wanted: str, example: str) -> Wrong:
     """The error for a value of the wrong type."""
-    given = type_names.get(type(value), f"a TOML {type(value).__name__}")
-    return Wrong(f"is {given}, not {wanted}", f"write {example}")
+    actual = type_names.get(type(value), f"a TOML {type(value).__name__}")
+    return Wrong(f"is {actual}, not {wanted}", f"write {example}")
 
 
 class Plain:
     """Base of types that TOML writes as text."""
 
     def from_text(self, text: str) -> Any:
-        """The text as it is."""
         return text
 
     def show(self, value: Any) -> Any:
-        """The value as it is."""
         return value
 
 
@@ -95,7 +93,7 @@ class Text(Plain):
     description: str = "text"
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects empty and overlong text, and control characters."""
+        """Validate text, rejecting empty and overlong values and control characters."""
         if not isinstance(value, str):
             raise refuse_type(value, "text", 'it between quotation marks: "…"')
         if not value.strip():
@@ -118,7 +116,6 @@ class SecretText(Plain):
         return Secret(Text(max_chars=4_096).parse(value, base))
 
     def show(self, value: Secret) -> str:
-        """Stars."""
         return repr(value)
 
 
@@ -131,11 +128,9 @@ class Integer:
 
     @property
     def description(self) -> str:
-        """The range."""
         return f"{self.least:,} to {self.most:,}"
 
     def parse(self, value: Any, base: Path) -> int:
-        """Rejects other types and numbers outside the range."""
         if isinstance(value, bool) or not isinstance(value, int):
             raise refuse_type(value, "a whole number", f"a number from {self.least:,} to {self.most:,}")
         if not self.least <= value <= self.most:
@@ -144,13 +139,12 @@ class Integer:
         return value
 
     def from_text(self, text: str) -> Any:
-        """Digits, optionally with underscores, as in TOML."""
+        """Parse digits with optional underscores, as in TOML."""
         if re.fullmatch(r"[+-]?\d{1,18}(_?\d{1,18})*", text.strip(), re.ASCII) and len(text) <= 30:
             return int(text)
         raise Wrong("is not a whole number", f"choose a number from {self.least:,} to {self.most:,}")
 
     def show(self, value: int) -> int:
-        """The number."""
         return value
 
 
@@ -163,11 +157,10 @@ class Duration(Plain):
 
     @property
     def description(self) -> str:
-        """The range, in its units."""
         return f"{units.show_duration(self.least_s)} to {units.show_duration(self.most_s)}"
 
     def parse(self, value: Any, base: Path) -> float:
-        """Rejects a number without a unit, which is ambiguous."""
+        """Parse a duration into seconds. A number without a unit is rejected as ambiguous."""
         if isinstance(value, int | float) and not isinstance(value, bool):
             raise Wrong("has no unit", f'write it with one, for example "{value} s" or "{value} ms"')
         if not isinstance(value, str):
@@ -182,7 +175,7 @@ class Duration(Plain):
         return seconds
 
     def show(self, value: float) -> str:
-        """In its largest whole unit."""
+        """Format the duration in its largest whole unit."""
         return units.show_duration(value)
 
 
@@ -195,11 +188,10 @@ class Size(Plain):
 
     @property
     def description(self) -> str:
-        """The range, in its units."""
         return f"{units.show_size(self.least_bytes)} to {units.show_size(self.most_bytes)}"
 
     def parse(self, value: Any, base: Path) -> int:
-        """Rejects a number without a unit, which is ambiguous."""
+        """Parse a size into bytes. A number without a unit is rejected as ambiguous."""
         if isinstance(value, int | float) and not isinstance(value, bool):
             raise Wrong("has no unit", f'write it with one, for example "{value} KiB" or "{value} B"')
         if not isinstance(value, str):
@@ -215,7 +207,7 @@ class Size(Plain):
         return size
 
     def show(self, value: int) -> str:
-        """In its largest whole unit."""
+        """Format the size in its largest whole unit."""
         return units.show_size(value)
 
 
@@ -227,11 +219,9 @@ class Choice(Plain):
 
     @property
     def description(self) -> str:
-        """The words."""
         return " or ".join(f'"{option}"' for option in self.options)
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects other words."""
         if not isinstance(value, str) or value not in self.options:
             raise Wrong("is not allowed", f"choose {self.description}")
         return value
@@ -244,19 +234,16 @@ class Flag:
     description: str = "true or false"
 
     def parse(self, value: Any, base: Path) -> bool:
-        """Rejects other types."""
         if not isinstance(value, bool):
             raise refuse_type(value, "a boolean", "true or false, without quotation marks")
         return value
 
     def from_text(self, text: str) -> Any:
-        """Accepts `true` and `false`."""
         if text.strip() not in ("true", "false"):
             raise Wrong("is neither true nor false", "write true or false")
         return text.strip() == "true"
 
     def show(self, value: bool) -> bool:
-        """The boolean."""
         return value
 
 
@@ -275,7 +262,6 @@ class FilePath(Plain):
             raise Wrong("has an unknown home directory", "write the full path") from None
 
     def show(self, value: Path) -> str:
-        """The absolute path."""
         return str(value)
 
 
@@ -286,7 +272,7 @@ class Url(Plain):
     description: str = "URL without a path"
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects other schemes, credentials, paths, queries and fragments; removes a final slash."""
+        """Validate and normalize an HTTP(S) URL without credentials, query or fragment."""
         text = Text().parse(value, base)
         remedy = 'write it like "https://tickets.example.org"'
         try:
@@ -302,9 +288,9 @@ class Url(Plain):
             raise Wrong("contains a user name or a password", remedy)
         if parts.query or parts.fragment or text.endswith(("?", "#")):
             raise Wrong("has a query or a fragment", remedy)
-        # As browsers write it (WHATWG URL): passkeys are compared with that.
-        usual = {"http": ":80", "https": ":443"}[parts.scheme]
-        return f"{parts.scheme}://{parts.netloc.lower().removesuffix(usual)}{self._path(parts.path)}"
+        # Normalize as browsers do (WHATWG URL), because the origin of a passkey is compared with this URL.
+        default_port = {"http": ":80", "https": ":443"}[parts.scheme]
+        return f"{parts.scheme}://{parts.netloc.lower().removesuffix(default_port)}{self._path(parts.path)}"
 
     def _path(self, path: str) -> str:
         if path not in ("", "/"):
@@ -335,7 +321,7 @@ class Destination(Plain):
     description: str = "path or URL"
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects what a browser would not go to."""
+        """Accept an HTTP(S) URL, or an absolute path other than "/"."""
         text = Text().parse(value, base)
         if not re.fullmatch(r"(https?://[^/\s]+|/(?![/\\]))[!-~]*", text) or text == "/":
             raise Wrong(
@@ -352,7 +338,7 @@ class Networks:
     remedy: str = field(default='write a list of networks, such as ["10.0.0.0/8", "2001:db8::/32"]')
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
-        """Rejects host bits, and networks that contain every address."""
+        """Parse a list of networks, rejecting host bits and networks that contain every address."""
         if not isinstance(value, list):
             raise refuse_type(value, "a list", self.remedy.removeprefix("write "))
         return tuple(str(self._network(item)) for item in value)
@@ -371,11 +357,9 @@ class Networks:
         return network
 
     def from_text(self, text: str) -> Any:
-        """Networks separated by commas."""
         return [part.strip() for part in text.split(",")]
 
     def show(self, value: Sequence[str]) -> list[str]:
-        """The networks."""
         return list(value)
 
 
@@ -387,11 +371,9 @@ class _Listed:
     """Base of the list types."""
 
     def from_text(self, text: str) -> Any:
-        """Items separated by commas."""
         return [part.strip() for part in text.split(",") if part.strip()]
 
     def show(self, value: Sequence[str]) -> list[str]:
-        """The items."""
         return list(value)
 
 
@@ -403,7 +385,7 @@ class Endpoints(_Listed):
     description: str = "list of host:port"
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
-        """Rejects invalid and duplicate addresses."""
+        """Parse a list of `host:port` addresses, rejecting duplicates."""
         remedy = f"write a list such as [{self.example}]"
         if not isinstance(value, list):
             raise refuse_type(value, "a list", f"a list such as [{self.example}]")
@@ -466,7 +448,7 @@ class Origins(_Listed):
     description: str = 'list of origins, such as ["https://www.example.org"], or ["*"]'
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
-        """Rejects invalid origins; `*` means any and must be the only item."""
+        """Parse a list of origins. `*` means any origin, and must be the only item."""
         if not isinstance(value, list):
             raise refuse_type(value, "a list", 'a list such as ["https://www.example.org"]')
         if "*" in value and len(value) > 1:
@@ -479,8 +461,8 @@ class Origins(_Listed):
     def _origin(item: Any, base: Path) -> str:
         try:
             scheme, _, host = Url().parse(item, base).lower().partition("://")
-        except Wrong as wrong:
-            raise Wrong(f"contains {item!r}, which {wrong.what}", wrong.remedy) from None
+        except Wrong as error:
+            raise Wrong(f"contains {item!r}, which {error.what}", error.remedy) from None
         return f"{scheme}://{host.removesuffix(_USUAL_PORTS[scheme])}"
 
 
@@ -493,7 +475,6 @@ class Name(Text):
     description: str = "name"
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects other characters."""
         text = super().parse(value, base)
         if not re.fullmatch(self.pattern, text, re.ASCII):
             raise Wrong("contains characters that are not allowed", self.remedy)
@@ -507,7 +488,6 @@ class Mailbox(Plain):
     description: str = 'address, such as "Tickets <tickets@example.org>"'
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects addresses that mail servers would refuse."""
         text = Text().parse(value, base)
         if mailable_email(parseaddr(text)[1]) is None:
             raise Wrong("is not a valid e-mail address", 'write it like "Tickets <tickets@example.org>"')
@@ -525,7 +505,7 @@ class BounceAddress(Mailbox):
     description: str = 'address, such as "bounces@example.org"'
 
     def parse(self, value: Any, base: Path) -> str:
-        """Rejects display names and long local parts."""
+        """Validate a bare address whose local part is short enough for the token."""
         text = super().parse(value, base)
         if parseaddr(text)[1] != text:
             raise Wrong("has a display name", 'write the address alone: "bounces@example.org"')
@@ -544,7 +524,7 @@ class MailDomains:
     description: str = 'list of domains, such as ["example.internal"]'
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
-        """Rejects invalid domains; returns them in ASCII form."""
+        """Parse a list of domains, and return them in ASCII form."""
         if not isinstance(value, list):
             raise refuse_type(value, "a list", '["example.internal"]')
         return tuple(self._domain(item) for item in value)
@@ -558,11 +538,9 @@ class MailDomains:
         raise Wrong(f"contains {item!r}, which is not a domain", 'write a list such as ["example.internal"]')
 
     def from_text(self, text: str) -> Any:
-        """Domains separated by commas."""
         return [part.strip() for part in text.split(",")]
 
     def show(self, value: Sequence[str]) -> list[str]:
-        """The domains."""
         return list(value)
 
 
@@ -582,7 +560,7 @@ def password_file() -> Any:
 
 
 def certificate_file(more: str = "") -> Any:
-    """The setting `certificate_file` of a section; `more` is added to its meaning."""
+    """The setting `certificate_file` of a section. `suffix` is appended to its description."""
     return setting(FilePath(), None, f"Client certificate (PEM){more}.", derived="none")
 
 

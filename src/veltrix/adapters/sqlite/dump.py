@@ -55,7 +55,7 @@ _NOTICE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class _Table:
-    """Where a table's rows are, sorted by key, and how to convert one."""
+    """The file and the sorted query that provide a table's rows, and an optional row converter."""
 
     file: str
     query: str
@@ -63,18 +63,19 @@ class _Table:
 
 
 def _event(row: tuple[Any, ...]) -> tuple[Any, ...]:
-    *columns, starts_ms, remind_ms, reminded_ms, written = row
-    spec = decode_spec(written)
+    *columns, starts_ms, remind_ms, reminded_ms, encoded_spec = row
+    spec = decode_spec(encoded_spec)
     if starts_ms is None:  # written by an older version
-        identity, _, organizer, _, status, version, hash_key, created_ms, changed_ms, _ = columns
+        event_id, _, organizer, _, status, version, hash_key, created_ms, changed_ms, _ = columns
         event = Event(
-            identity, organizer, spec, hash_key, created_ms, changed_ms, EventStatus(status), version
+            event_id, organizer, spec, hash_key, created_ms, changed_ms, EventStatus(status), version
         )
         starts_ms, remind_ms = spec.last_start_ms(), event.remind_ms()
-    return (*columns, starts_ms, remind_ms, reminded_ms, spec.one_per_email, written)
+    return (*columns, starts_ms, remind_ms, reminded_ms, spec.one_per_email, encoded_spec)
 
 
 def _numbered(row: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Replace the row's composite id with its partition and its number."""
     return (row[0] >> SHIFT, row[0] & NUMBERS, *row[1:])
 
 
@@ -214,7 +215,7 @@ _LATER: Final[dict[str, Rows]] = {
 
 
 class Dump:
-    """The files of a data directory that is not in use. Raises `Mismatch` for files of another version."""
+    """Reader for a data directory that is not in use. Raises `Mismatch` for files of another version."""
 
     def __init__(self, directory: Path) -> None:
         self._read_parts = lru_cache(1)(partial(read_parts, directory))
@@ -239,16 +240,15 @@ class Dump:
         return [Head(row[0], Term(row[1], row[2]), *row[3:]) for page in rows for row in page]
 
     def count(self, table: str) -> int:
-        """How many rows a table has."""
-        found = _TABLES[table]
-        query = f"SELECT count(*) FROM ({found.query})"
-        return next((int(page[0][0]) for page in self._all(found.file, query)), 0)
+        source = _TABLES[table]
+        query = f"SELECT count(*) FROM ({source.query})"
+        return next((int(page[0][0]) for page in self._all(source.file, query)), 0)
 
     def rows(self, table: str) -> Iterator[Rows]:
-        """A table's rows sorted by key, a page at a time."""
-        found = _TABLES[table]
-        adapt = self._with_file_content if table == "registration.documents" else found.adapt
-        for page in self._all(found.file, found.query):
+        """Yield a table's rows in pages, sorted by key."""
+        source = _TABLES[table]
+        adapt = self._with_file_content if table == "registration.documents" else source.adapt
+        for page in self._all(source.file, source.query):
             yield page if adapt is None else [adapt(row) for row in page]
 
     def _with_file_content(self, row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -263,11 +263,11 @@ class Dump:
             return
         connection = database.connect()
         try:
-            known = "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?"
-            for table, instead in _LATER.items():
-                if f"FROM {table}" in query and not connection.execute(known, (table,)).fetchone()[0]:
-                    if instead:
-                        yield instead  # the file was created by an older version
+            table_exists = "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?"
+            for table, default_rows in _LATER.items():
+                if f"FROM {table}" in query and not connection.execute(table_exists, (table,)).fetchone()[0]:
+                    if default_rows:
+                        yield default_rows  # the file was created by an older version
                     return
             cursor = connection.execute(query)
             while page := cursor.fetchmany(PAGE_ROWS):

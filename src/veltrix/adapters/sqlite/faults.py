@@ -1,6 +1,7 @@
-"""Says why a file cannot be used, and what to do: SQLite often names only the result.
+"""Turns SQLite and file system errors into messages that name the cause and a remedy.
 
-The cause is what the system answers when it is asked for the same again, such as for a file in the directory.
+SQLite often reports only that an operation failed. To find the cause, this module repeats similar file
+operations and inspects the operating system's error.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ REASONS: Final = {
     ),
     errno.EIO: ("has errors", "replace it, and restore the latest backup if files are damaged"),
 }
-"""What is wrong with a disk, and what to do."""
+"""The disk problem and its remedy, by errno."""
 DAMAGED: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
 
 
@@ -75,7 +76,7 @@ def check_file(path: Path) -> None:
 
 
 async def is_damaged(path: Path) -> bool:
-    """Reads the whole database in a thread, also while this process uses it. Raises `Unavailable`."""
+    """Check a whole database in a thread, even while this process uses it. Raises `Unavailable`."""
     cancelled = Event()
     try:
         return not await asyncio.to_thread(_quick_check, path, cancelled)
@@ -94,7 +95,7 @@ def _quick_check(path: Path, cancelled: Event) -> bool:
 
 
 def explained(path: Path, error: OSError) -> str:
-    """Why the system refuses to use a path, and what to do."""
+    """Return a message with the cause and the remedy for an OS error on `path`."""
     if error.errno in REASONS:
         return disk_fault(path.parent, error.errno)
     if error.errno in (errno.EACCES, errno.EPERM):
@@ -108,42 +109,42 @@ def explained(path: Path, error: OSError) -> str:
     return f"{path} cannot be opened: {error.strerror}"
 
 
-def disk_fault(directory: Path, number: int) -> str:
-    """What is wrong with the disk of a directory, and what to do."""
-    what, remedy = REASONS[number]
-    return f"the disk of {directory} {what}; {remedy}"
+def disk_fault(directory: Path, error_number: int) -> str:
+    """Return a message with the problem of the directory's disk and its remedy."""
+    problem, remedy = REASONS[error_number]
+    return f"the disk of {directory} {problem}; {remedy}"
 
 
 def reason(error: Exception) -> str:
-    """The text of an error of SQLite; Python raises one without a text when memory is short."""
+    """Return the message of a SQLite error, or a fixed message for `MemoryError`, which has none."""
     return "there is not enough memory" if isinstance(error, MemoryError) else str(error)
 
 
 def whose(path: Path) -> str:
-    """What to do about a path that belongs to somebody else."""
+    """Return advice for a path that the current user may not access."""
     for part in (*reversed(path.parents), path):
-        if not os.path.exists(part):  # noqa: PTH110 - a Path raises an error for what this user may not see
+        if not os.path.exists(part):  # noqa: PTH110 - Path.exists raises PermissionError
             break
-        wanted = os.R_OK | os.W_OK if part in (path, path.parent) else os.F_OK
-        if not os.access(part, wanted | (os.X_OK if part.is_dir() else os.F_OK)):
-            owner, others = part.stat().st_uid, part.parent.stat().st_uid
-            if part == path and owner != others:  # such as one that root made there
+        access_mode = os.R_OK | os.W_OK if part in (path, path.parent) else os.F_OK
+        if not os.access(part, access_mode | (os.X_OK if part.is_dir() else os.F_OK)):
+            owner, parent_owner = part.stat().st_uid, part.parent.stat().st_uid
+            if part == path and owner != parent_owner:  # for example, a file created by root
                 return f"it belongs to {_name(owner)}: run chown --reference={part.parent} {part}"
             return f"{part} belongs to {_name(owner)}: run this as that user"
     return "grant permission, or choose another"
 
 
-def _name(user: int) -> str:
+def _name(uid: int) -> str:
     try:
         from pwd import getpwuid  # POSIX only
 
-        return getpwuid(user).pw_name
+        return getpwuid(uid).pw_name
     except (ImportError, KeyError):
-        return str(user)
+        return str(uid)
 
 
 def _refused(path: Path) -> OSError | None:
-    """What the system answers to whoever opens the file and writes another one beside it, as SQLite does."""
+    """Open the file and write a temporary file next to it, as SQLite does. Return the error, if any."""
     try:
         if path.exists():
             os.close(os.open(path, os.O_RDWR))
@@ -151,9 +152,9 @@ def _refused(path: Path) -> OSError | None:
             for _ in range(_FILES):
                 stack.enter_context(Path(os.devnull).open("rb"))
         with tempfile.TemporaryFile(dir=path.parent, buffering=0) as file:
-            left = _TRIED_BYTES
-            while left > 0:
-                left -= file.write(bytes(left))
+            remaining = _TRIED_BYTES
+            while remaining > 0:
+                remaining -= file.write(bytes(remaining))
     except OSError as error:
         return error
     return None

@@ -1,13 +1,12 @@
-"""Finds decisions by their command or their person, among which there is no order.
+"""Secondary index of decisions by command id and person, written in batches.
 
-An index would change a page of its own for nearly every new row, more than everything else that a
-registration writes. So `decisions_by_command` and `decisions_by_person` get their rows in order, for `STEP`
-decisions at once: with the commit that moves `next_offset` past them. The newest decisions, which are fewer
-than `STEP` in each partition, are in the memory of each process that has looked for one. So nothing is to be
-done after a crash.
+Both keys are random, so an ordinary index would dirty one page for nearly every row, which is more than all
+other writes of a registration. Instead, `decisions_by_command` and `decisions_by_person` are filled in sorted
+batches of `STEP` decisions, in the commit that advances `next_offset` past the batch. Each process caches the
+remaining, unindexed decisions on demand, so a crash needs no recovery.
 
-The tables are sorted by block first: with that, such a step changes the few pages of the newest block, and
-not all. A look-up searches every block (`blocks.py`).
+The tables are sorted by block (a range of decision ids, see `blocks.py`) first, so a batch changes only the
+pages of the newest block. A lookup searches every block.
 """
 
 from __future__ import annotations
@@ -21,26 +20,26 @@ from typing import Final
 from veltrix.adapters.sqlite.schema import FILL_RANGE, FIRST, HOLDER, key_of
 
 STEP: Final = 2_048
-"""With fewer, more pages are written; with more, the commit of a step takes longer than its 10 ms."""
+"""Decisions per batch. Smaller batches write more pages; larger ones take over 10 ms to commit."""
 
 _PARTITIONS: Final = "SELECT partition, next_offset FROM partitions"
 _SINCE: Final = f"SELECT id, {FIRST}, command, {HOLDER}, person FROM decisions WHERE id >= ? AND id < ?"
 
 
 def newest_from(partition: int, next_offset: int) -> int:
-    """The id from which on the tables have no decisions of this partition yet."""
+    """Return the partition's lowest decision id that the index tables do not cover yet."""
     return key_of(partition, next_offset & ~(STEP - 1))
 
 
 def filling(partition: int, old_offset: int, new_offset: int) -> list[tuple[str, tuple[int, int]]]:
-    """The statements that belong to moving `next_offset`, with their values: usually none."""
+    """Return the statements and parameters that index the batches completed by `new_offset`, if any."""
     values = newest_from(partition, old_offset), newest_from(partition, new_offset)
     return [] if values[0] == values[1] else [(statement, values) for statement in FILL_RANGE]
 
 
 @dataclass(slots=True)
 class _Part:
-    """The newest decisions of a partition: those with ids from `start` on that were there before `end`."""
+    """The unindexed decisions of one partition, with ids from `start` up to but excluding `end`."""
 
     start: int
     end: int
@@ -49,66 +48,88 @@ class _Part:
 
 
 class Newest:
-    """The newest decisions by command and person. A look-up reads only those that came since the last one."""
+    """In-memory index of the decisions that the index tables lack. Each lookup first reads new rows."""
 
     def __init__(self) -> None:
         self._parts: dict[int, _Part] = {}
 
     def of_commands(self, connection: sqlite3.Connection, commands: Collection[str]) -> str:
-        """The ids of the first decisions of these commands, as a JSON array for queries."""
+        """Return the id of each command's first decision, as a JSON array for use in queries."""
         self._read(connection)
         return str(
-            [part.commands[it] for part in self._parts.values() for it in commands if it in part.commands]
+            [
+                cache.commands[command]
+                for cache in self._parts.values()
+                for command in commands
+                if command in cache.commands
+            ]
         )
 
     def of_people(
         self, connection: sqlite3.Connection, people: Collection[str], *, holder: bool = False
     ) -> str:
-        """The same for all that name these people, or only for those that gave them a registration."""
+        """Return the ids of the decisions about these people, as a JSON array for use in queries.
+
+        With `holder`, include only decisions that gave the person a registration.
+        """
         self._read(connection)
-        found = [part.people[it] for part in self._parts.values() for it in people if it in part.people]
-        return str([key for each in found for key, gave in each if gave or not holder])
+        matches = [
+            cache.people[person]
+            for cache in self._parts.values()
+            for person in people
+            if person in cache.people
+        ]
+        return str([key for entries in matches for key, is_holder in entries if is_holder or not holder])
 
     def all(self, connection: sqlite3.Connection) -> Iterator[tuple[str, str]]:
-        """Every command, and every person who was given a registration; one of them is empty."""
+        """Yield `(command, "")` for each command and `("", person)` for each registration given to a
+        person.
+        """
         self._read(connection)
-        for part in self._parts.values():
-            yield from ((command, "") for command in part.commands)
-            yield from (("", person) for person, found in part.people.items() for _, gave in found if gave)
+        for cache in self._parts.values():
+            yield from ((command, "") for command in cache.commands)
+            yield from (
+                ("", person)
+                for person, entries in cache.people.items()
+                for _, is_holder in entries
+                if is_holder
+            )
 
     def _read(self, connection: sqlite3.Connection) -> None:
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
             start, end = newest_from(partition, next_offset), key_of(partition, next_offset)
-            part = self._parts.get(partition)
-            if part is None or part.start != start:
-                part = self._parts[partition] = _Part(start, start)
-            if part.end < end:
-                for key, first, command, holder, person in connection.execute(_SINCE, (part.end, end)):
-                    if first:
-                        part.commands[command] = key
+            cache = self._parts.get(partition)
+            if cache is None or cache.start != start:
+                cache = self._parts[partition] = _Part(start, start)
+            if cache.end < end:
+                for key, is_first, command, is_holder, person in connection.execute(_SINCE, (cache.end, end)):
+                    if is_first:
+                        cache.commands[command] = key
                     if person is not None:
-                        part.people[person].append((key, holder))
-                part.end = end
+                        cache.people[person].append((key, is_holder))
+                cache.end = end
 
 
-def of_commands(wanted: str, blocks: str, newest: str) -> str:
-    """A query for the ids of the first decisions of some commands.
+def of_commands(commands_query: str, blocks: str, newest: str) -> str:
+    """Build a query for the id of each command's first decision.
 
-    `wanted` is a query for these commands with the column `it`. The others are SQL expressions for what
-    `Blocks.listed` and `Newest` return.
+    `commands_query` selects the command ids as the column `it`. `blocks` and `newest` are SQL expressions for
+    the JSON arrays from `Blocks` and `UnindexedDecisions`.
     """
     return f"""
-    SELECT found.id FROM ({wanted}) wanted CROSS JOIN json_each({blocks}) blocks
+    SELECT found.id FROM ({commands_query}) wanted CROSS JOIN json_each({blocks}) blocks
     CROSS JOIN decisions_by_command found ON found.block = blocks.value AND found.command = wanted.it
     UNION ALL SELECT value FROM json_each({newest})
     """
 
 
-def of_people(wanted: str, blocks: str, newest: str, *, holder: bool = False) -> str:
-    """The same for all decisions that name one of these people, or only for those that gave them a
-    registration."""
+def of_people(people_query: str, blocks: str, newest: str, *, holder: bool = False) -> str:
+    """Build a query for the ids of the decisions about some people; see `by_commands_query`.
+
+    With `holder`, include only decisions that gave the person a registration.
+    """
     return f"""
-    SELECT found.id FROM ({wanted}) wanted CROSS JOIN json_each({blocks}) blocks
+    SELECT found.id FROM ({people_query}) wanted CROSS JOIN json_each({blocks}) blocks
     CROSS JOIN decisions_by_person found ON found.block = blocks.value AND found.person = wanted.it
         {"AND found.holder = 1" if holder else ""}
     UNION ALL SELECT value FROM json_each({newest})

@@ -1,7 +1,7 @@
-"""Tells which commands and people a ledger certainly does not have yet, so that nobody looks for them.
+"""Bloom filters that avoid ledger lookups for commands and people that are certainly new.
 
-Nearly all are new in a rush. An index that finds them among millions costs more than everything else that a
-registration writes, because their ids are random (`sql/ledger.sql`).
+Nearly all are new in a sales rush. Their ids are random, so an ordinary index over millions of them would
+cost more than all other writes of a registration (`sql/ledger.sql`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _COMMANDS: Final = "SELECT command FROM decisions_by_command WHERE block = ?"
 _HOLDERS: Final = "SELECT person FROM decisions_by_person WHERE block = ? AND holder = 1"
 _PAGE_ROWS: Final = 500
 _PAUSE_S: Final = 0.002
-"""Between two pages, each of which takes half a millisecond: the start and requests come first."""
+"""The pause between pages (half a millisecond each), which gives priority to startup and requests."""
 _PATTERNS: Final = [
     1 << a | 1 << 8 + b | 1 << 16 + c | 1 << 24 + d for a, b, c, d in product(range(8), repeat=4)
 ]
@@ -34,10 +34,9 @@ _GIVES: Final = frozenset({"register", "transfer"})
 
 
 class KeyFilter:
-    """A set of texts that takes three to six bytes for each (a Bloom filter).
+    """A growing Bloom filter of strings that uses three to six bytes per key.
 
-    A text sets four bits of one word. So once in some hundred times a text seems to be there that is not, but
-    never the reverse.
+    Each key sets four bits of one word. One lookup in several hundred is a false positive.
     """
 
     def __init__(self, expected: int) -> None:
@@ -54,7 +53,7 @@ class KeyFilter:
         return False
 
     def add(self, key: str) -> bool:
-        """Add a text; returns whether it may have been there already."""
+        """Add a key, and return whether it may have been present already."""
         if key in self:
             return True
         if self._room <= 0 and self._capacity < limits.LEDGER_KEYS_REMEMBERED:
@@ -65,16 +64,16 @@ class KeyFilter:
         words[code & mask] |= _PATTERNS[code >> 48 & 4_095]
         return False
 
-    def _grow(self, more: int) -> None:
-        size = 1 << (min(more, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
+    def _grow(self, extra_keys: int) -> None:
+        size = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
         self._parts.append((array("I", bytes(4 * size)), size - 1))
         self._room = self._capacity = size * 4 // 3
 
 
 class Known:
-    """The commands and people of a ledger that only this process writes.
+    """Bloom filters of the commands and people in a ledger that only this process writes.
 
-    Until everything stored has been read, each command and person counts as possibly there.
+    Until the stored keys are loaded, every command and person counts as possibly present.
     """
 
     def __init__(self, blocks: Blocks, newest: Newest) -> None:
@@ -85,8 +84,8 @@ class Known:
         self._reading: asyncio.Task[None] | None = None
 
     def commands_among(self, commands: Collection[str]) -> Collection[str]:
-        """Those that may have been decided before."""
-        return [each for each in commands if each in self._commands] if self._complete else commands
+        """Return the commands that may have been decided before."""
+        return [command for command in commands if command in self._commands] if self._complete else commands
 
     def holds(self, person: str) -> bool:
         """Whether the person may have been given a registration."""
@@ -97,27 +96,31 @@ class Known:
         return not self._complete or person in self._again
 
     def add(self, decisions: Iterable[Decision]) -> list[str]:
-        """Add what a batch decides. Returns the commands whose first decision may not be the first."""
-        doubtful: list[str] = []
-        for each in decisions:
+        """Add the keys of a batch. Return the commands that it treats as new but that may be duplicates."""
+        possible_duplicates: list[str] = []
+        for decision in decisions:
             if (
-                each.original is None
-                and each.command
-                and (self._commands.add(each.command) or not self._complete)
+                decision.original is None
+                and decision.command
+                and (self._commands.add(decision.command) or not self._complete)
             ):
-                doubtful.append(each.command)
-            if each.person is not None and each.kind in _GIVES and each.outcome is Outcome.ACCEPTED:
-                self._add_person(each.person)
-        return doubtful
+                possible_duplicates.append(decision.command)
+            if (
+                decision.person is not None
+                and decision.kind in _GIVES
+                and decision.outcome is Outcome.ACCEPTED
+            ):
+                self._add_person(decision.person)
+        return possible_duplicates
 
     async def read(self, snapshots: Snapshots) -> None:
-        """Begin anew to read what is stored, in the background: another process may have written."""
+        """Start reloading the stored keys in the background, because another process may have written."""
         await self.close()
         with snapshots.now() as connection:
             blocks = json.loads(self.blocks.listed(connection))
         expected = max(1, len(blocks)) << BLOCK_SHIFT
         self._commands, self._people, self._again = (KeyFilter(expected) for _ in range(3))
-        # Now, because they may move to the tables behind the reader's back.
+        # Read unindexed decisions now: they may move to a block that the task has already scanned.
         with snapshots.now() as connection:
             for command, holder in self.newest.all(connection):
                 if command:
@@ -127,21 +130,21 @@ class Known:
         self._reading = asyncio.create_task(self._read(snapshots, blocks))
 
     async def close(self) -> None:
-        """Stop reading."""
+        """Cancel the background load."""
         self._complete = False
         if self._reading is not None:
             self._reading.cancel()
             await asyncio.gather(self._reading, return_exceptions=True)
 
     async def _read(self, snapshots: Snapshots, blocks: list[int]) -> None:
-        wanted: tuple[tuple[str, Callable[[str], object]], ...] = (
+        loaders: tuple[tuple[str, Callable[[str], object]], ...] = (
             (_COMMANDS, self._commands.add),
             (_HOLDERS, self._add_person),
         )
-        with suppress(Unavailable):  # then everything counts as possibly there, until the next owner reads
+        with suppress(Unavailable):  # all keys then count as possibly present until the next reload
             for block in blocks:
                 async with snapshots.scan() as connection:
-                    for query, add in wanted:
+                    for query, add in loaders:
                         rows = connection.execute(query, (block,))
                         while page := rows.fetchmany(_PAGE_ROWS):
                             for (key,) in page:

@@ -30,7 +30,7 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The contents of an SQL file: `script` is its text, the rest has the parts by name."""
+    """The schema in an SQL file: the script, and its tables and indexes by name."""
 
     script: str
     tables: Mapping[str, Table]
@@ -54,7 +54,7 @@ def layout(name: str) -> Layout:
 
 
 def missing(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
-    """The statements that add what the file lacks."""
+    """Return the statements that add missing tables, columns and indexes to the database."""
     tables = {name for name, _ in connection.execute(_TABLES)}
     indexes = {name for name, _ in connection.execute(_INDEXES)}
     statements: list[str] = []
@@ -68,29 +68,29 @@ def missing(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
 
 
 def stand_ins(connection: sqlite3.Connection, wanted: Layout, replaced: Mapping[str, str]) -> list[str]:
-    """Views that add missing columns for a connection that only reads the file.
+    """Return statements for temporary views that supply missing columns on a read-only connection.
 
-    A missing table stays missing: an empty one in its place would let a copy of a damaged file succeed. Only
-    those in `replaced` have a query that gives their rows.
+    A missing table gets a view only if `replaced` has a query for it. An empty substitute would let the copy
+    of a damaged file succeed.
     """
     tables = {name for name, _ in connection.execute(_TABLES)}
     statements = [
         f"CREATE TEMP VIEW {name} AS {query}" for name, query in replaced.items() if name not in tables
     ]
     for name, table in wanted.tables.items():
-        if name in tables and (lacking := _lacking(connection, name, table)):
-            added = "".join(f", {_default(table.columns[column])} AS {column}" for column in lacking)
+        if name in tables and (missing_columns := _lacking(connection, name, table)):
+            added = "".join(f", {_default(table.columns[column])} AS {column}" for column in missing_columns)
             statements.append(f"CREATE TEMP VIEW {name} AS SELECT *{added} FROM main.{name}")
     return statements
 
 
 def _lacking(connection: sqlite3.Connection, name: str, table: Table) -> list[str]:
-    there = _columns(connection, name)
-    return [column for column in table.columns if column not in there]
+    existing = _columns(connection, name)
+    return [column for column in table.columns if column not in existing]
 
 
 def _columns(connection: sqlite3.Connection, table: str) -> dict[str, str]:
-    """Each column as `ALTER TABLE` takes it, without generated columns."""
+    """Return each column's definition for `ALTER TABLE`, omitting generated columns."""
     return {
         name: f'"{name}" {kind}{" NOT NULL" if not_null else ""}{_or_nothing(default)}'
         for name, kind, not_null, default in connection.execute(_COLUMNS, (table,))

@@ -1,4 +1,4 @@
-"""The ledger in a SQLite file."""
+"""SQLite implementation of the ledger, which stores decisions and the resulting state of events."""
 
 from __future__ import annotations
 
@@ -113,7 +113,8 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms > ?2 AND
 )
 _KEYS_OF: Final = f"""
 SELECT id, key_id FROM decisions
-WHERE id IN ({of_people("SELECT ?1 AS it", "?4", "?5")}) AND event = ?2 AND id & {NUMBERS} < ?3 ORDER BY id
+WHERE id IN ({of_people("SELECT ?1 AS it", "?4", "?5")})
+    AND event = ?2 AND id & {NUMBERS} < ?3 ORDER BY id
 """
 _UNUSED: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
@@ -133,7 +134,8 @@ class SqliteLedger(SqliteQueries):
         self._began_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
             batches.prepare(self._writer.connection)
-            # The clock may have been ahead when they were made, so none has more than its full duration left.
+            # The clock may have been ahead when a hold was created, so cap its remaining time at its full
+            # duration.
             for update in _HOLDS_END:
                 self._writer.connection.execute(update, (clock.now_ms(),))
 
@@ -171,22 +173,22 @@ class SqliteLedger(SqliteQueries):
         async with self._open_writer().transaction() as connection:
             self._written.clear()
             values = (term.epoch, term.revision, owner, log.partitions, partition, log.topic_id, first)
-            before = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
+            previous = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
             row = connection.execute(_REBIND, values).fetchone()
-            if before is not None and row is not None:
-                for statement in filling(partition, before[0], head_of(row).next_offset):
+            if previous is not None and row is not None:
+                for statement in filling(partition, previous[0], head_of(row).next_offset):
                     connection.execute(*statement)
             if row is None:
-                where = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
-                standing = connection.execute(where, (partition,)).fetchone()
-                if standing is not None and standing[0] > first and standing[1] != log.topic_id:
-                    raise Rejected(f"partition {partition} is at offset {standing[0]}, past {first}")
+                query = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
+                current = connection.execute(query, (partition,)).fetchone()
+                if current is not None and current[0] > first and current[1] != log.topic_id:
+                    raise Rejected(f"partition {partition} is at offset {current[0]}, past {first}")
                 row = _take_new(connection, values, _BOUND_NEW)
         await self._read_known()
         return head_of(row)
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
-        """What a batch needs. Reads on the writing connection when it is free, because its cache is warm."""
+        """Load the state for a batch. Uses the write connection if it is free, because its cache is warm."""
         loaded = Loaded()
         if needs.events:
             async with self._snapshots.scan() as connection:
@@ -205,22 +207,22 @@ class SqliteLedger(SqliteQueries):
     async def commit(self, changes: Changes) -> None:
         written = self._written
 
-        def prepared(connection: sqlite3.Connection) -> Sequence[Statement]:
-            doubtful = self._known.add(changes.decisions)
-            found = batches.statements_of(
+        def build_statements(connection: sqlite3.Connection) -> Sequence[Statement]:
+            possible_duplicates = self._known.add(changes.decisions)
+            statements = batches.statements_of(
                 connection,
                 changes,
                 written,
-                bool(first_decisions(connection, doubtful, self._known)),
+                bool(first_decisions(connection, possible_duplicates, self._known)),
                 self._clock.now_ms(),
                 self._steady_ms(),
             )
             for row in changes.events:
                 written.pop(row.event.id, None)  # until the commit's outcome is known
-            return found + filling(changes.partition, changes.old_offset, changes.new_offset)
+            return statements + filling(changes.partition, changes.old_offset, changes.new_offset)
 
         try:
-            await self._open_writer().run(prepared)
+            await self._open_writer().run(build_statements)
         except Forbidden as forbidden:
             raise batches.refusal_of(str(forbidden), changes) from forbidden
         self._remember(changes)
@@ -250,17 +252,16 @@ class SqliteLedger(SqliteQueries):
         return [Due(row[0], row[1], row[2], row[3], row[4], bool(row[5])) for row in rows]
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
-        """Earlier active registrations of the same contacts, which few have."""
-        several = await self.may_hold_several([each.person for each in registrations])
-        asked = [each for each in registrations if each.person in several]
-        return await super().earlier(asked) if asked else {}
+        """Find earlier active registrations of the same contacts, skipping people who have only one."""
+        repeat_holders = await self.may_hold_several([registration.person for registration in registrations])
+        candidates = [registration for registration in registrations if registration.person in repeat_holders]
+        return await super().earlier(candidates) if candidates else {}
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
-        """Those who may have been given more than one registration: all, unless this process commits."""
+        """Return the people who may have several registrations. Only the writing process can rule any out."""
         return {person for person in people if self._known.holds_several(person)}
 
     async def now_ms(self) -> int:
-        """The time of its clock, that of this machine."""
         return self._clock.now_ms()
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
@@ -298,13 +299,15 @@ class SqliteLedger(SqliteQueries):
                 self._writer.close()
 
     async def _read_known(self) -> None:
-        """Begin to read what is stored, while no batch is being committed: its keys would be missed."""
+        """Start reloading the Bloom filters, under the write lock so that no commit's keys are missed."""
         async with self._open_writer().lock:
             await self._known.read(self._snapshots)
 
     def _steady_ms(self) -> int:
-        """The time since this ledger was opened, which no change of the clock moves. A hold lasts as long by
-        it, also when the clock is set forward."""
+        """Return the wall time at opening plus the monotonic time since then.
+
+        Holds are measured on this clock, so setting the system clock forward does not shorten them.
+        """
         return self._began_ms + round(self._clock.monotonic_s() * 1000)
 
     def _open_writer(self) -> Writer:
@@ -323,11 +326,11 @@ def _take_new(
     connection: sqlite3.Connection, values: tuple[object, ...], statement: str = _NEW
 ) -> tuple[object, ...]:
     """Insert the partition's first row. Raises `Fenced` if another process owns the partition."""
-    owned = connection.execute(
+    existing = connection.execute(
         "SELECT owner, epoch, revision FROM partitions WHERE partition = ?", (values[4],)
     ).fetchone()
-    if owned is not None:
-        raise Fenced(f"partition {values[4]} is owned by {owned[0]} under term {owned[1:]}")
+    if existing is not None:
+        raise Fenced(f"partition {values[4]} is owned by {existing[0]} under term {existing[1:]}")
     row: tuple[object, ...] = connection.execute(statement, values).fetchone()
     return row
 
@@ -336,9 +339,9 @@ def _add_times(connection: sqlite3.Connection, partition: int, times: Sequence[t
     row = connection.execute(
         "SELECT relayed_seq FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()
-    before = 0 if row is None else row[0]
-    rows = [(key_of(partition, seq), at_ms) for seq, at_ms in times if seq > before]
-    connection.executemany(_ADD_PUBLISHED, [(key_of(partition, before), None), *rows])
+    relayed_seq = 0 if row is None else row[0]
+    rows = [(key_of(partition, seq), at_ms) for seq, at_ms in times if seq > relayed_seq]
+    connection.executemany(_ADD_PUBLISHED, [(key_of(partition, relayed_seq), None), *rows])
 
 
 def _check_log(connection: sqlite3.Connection, log: LogIdentity) -> None:

@@ -54,7 +54,7 @@ SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND arrival < ? AND {ACTIVE} ORDER BY arrival DESC LIMIT ?
 """
 _LAST_ARRIVAL: Final = 2**63 - 1
-# In the order of their ids, of which the index has several for one registration.
+# Sorted by registration id. DISTINCT is needed because the index has one row per waiting add-on.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
 FROM (SELECT DISTINCT registration FROM seats
@@ -64,22 +64,22 @@ CROSS JOIN registrations r ON r.id = registration ORDER BY registration
 
 
 def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, known: Known) -> None:
-    """Load everything except the events. Values of an event that is in `loaded` are also stored there."""
+    """Load a batch's rows, except events, into `loaded` and into the event states that it contains."""
     loaded.slugs.update(_slugs(connection, needs.slugs))
     commands = known.commands_among(needs.commands)
     loaded.decided.update(first_decisions(connection, commands, known))
     if needs.people:
         _load_people(connection, needs.people, loaded, known)
     for event, number in needs.seats:
-        found = connection.execute(
+        row = connection.execute(
             "SELECT registration FROM seats WHERE event = ? AND number = ?", (event, number)
         ).fetchone()
-        loaded.seat_owners[event, number] = None if found is None else found[0]
+        loaded.seat_owners[event, number] = None if row is None else row[0]
     owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
-    wanted = needs.registrations | owners
-    if wanted:
-        loaded.registrations.update(dict.fromkeys(wanted))
-        for key, snapshot in connection.execute(_REGISTRATIONS, (_json(wanted),)):
+    registration_ids = needs.registrations | owners
+    if registration_ids:
+        loaded.registrations.update(dict.fromkeys(registration_ids))
+        for key, snapshot in connection.execute(_REGISTRATIONS, (_json(registration_ids),)):
             loaded.registrations[key] = registration_of(snapshot)
     loaded.fill_events()
 
@@ -87,7 +87,7 @@ def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, kno
 def first_decisions(
     connection: sqlite3.Connection, commands: Collection[str], known: Known
 ) -> dict[str, Decision]:
-    """The first decisions of these commands, as far as there are any."""
+    """Return the first decision of each command that has already been decided."""
     if not commands:
         return {}
     newest = known.newest.of_commands(connection, commands)
@@ -96,7 +96,7 @@ def first_decisions(
 
 
 async def load_events(connection: sqlite3.Connection, events: Iterable[str], loaded: Loaded) -> None:
-    """Events with their pools, counters and waiting lists, all from the connection's snapshot."""
+    """Load events with their pools, counters and waitlists from the connection's snapshot."""
     for event_id in events:
         row = connection.execute(
             f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id WHERE e.id = ?",
@@ -134,7 +134,7 @@ async def _load_waiting(
     state: EventState,
     line_up: Callable[[list[Registration]], None],
 ) -> None:
-    """Load who waits in pages, because there may be many; other tasks run in between."""
+    """Pass the query's registrations to `line_up` in pages, letting other tasks run in between."""
     while page := connection.execute(query, (state.event.id, after, SCAN_ROWS)).fetchall():
         line_up([registration_of(snapshot) for _, snapshot in page])
         if len(page) < SCAN_ROWS:
@@ -146,11 +146,11 @@ async def _load_waiting(
 def _slugs(
     connection: sqlite3.Connection, slugs: Iterable[tuple[str, str]]
 ) -> dict[tuple[str, str], str | None]:
-    found: dict[tuple[str, str], str | None] = {}
+    event_ids: dict[tuple[str, str], str | None] = {}
     for key in slugs:
         row = connection.execute("SELECT id FROM events WHERE organizer = ? AND slug = ?", key).fetchone()
-        found[key] = None if row is None else row[0]
-    return found
+        event_ids[key] = None if row is None else row[0]
+    return event_ids
 
 
 def _load_people(
@@ -164,11 +164,11 @@ def _load_people(
         return
     newest = known.newest.of_people(connection, holders, holder=True)
     values = (_json(holders), known.blocks.listed(connection), newest)
-    for _, event, person, seats in connection.execute(_PEOPLE, values):
-        has = counts.get((event, person))
-        if has is not None:
-            has.registrations += 1
-            has.seats += seats
+    for _, event, person, tickets in connection.execute(_PEOPLE, values):
+        totals = counts.get((event, person))
+        if totals is not None:
+            totals.registrations += 1
+            totals.seats += tickets
 
 
 def _json(values: Iterable[str]) -> str:

@@ -62,7 +62,7 @@ class DataDirectoryLock:
         self._descriptor = descriptor
 
     def publish(self, url: str, local_url: str) -> None:
-        """Say where the platform that uses this directory is reached, for `published_urls`."""
+        """Write the server's public and local URL to the lock file, for `published_urls`."""
         assert self._descriptor is not None, "the lock is held"
         os.pwrite(self._descriptor, f"{os.getpid()}\n{url}\n{local_url}\n".encode(), 0)
 

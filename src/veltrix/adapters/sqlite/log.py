@@ -1,8 +1,8 @@
-"""The log in a SQLite file, with group commit.
+"""The command log in a SQLite file, with group commit.
 
 While one COMMIT is running, further appends queue up and share the next one. Each append returns once its
-group is committed. A record's key is `partition << 48 | offset`, so a partition's records are next to each
-other, and an append touches only their last page.
+group is committed. A record's key is `partition << 48 | offset`, so a partition's records are adjacent, and
+an append touches only their last page.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class _Group:
 
 
 class SqliteLog:
-    """One file with one writer. Only one process may have it open for writing. Use `open` to create one."""
+    """The SQLite log. Only one process may open it for writing. Use `open` to create an instance."""
 
     def __init__(self, database: Database, identity: LogIdentity, clock: Clock) -> None:
         self._database = database
@@ -105,14 +105,13 @@ class SqliteLog:
         return await self.append_all(partition, (record,))
 
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
-        """Append up to `limits.APPEND_BATCH_MAX` records, all or none, with rising offsets without a gap.
+        """Atomically append up to `limits.APPEND_BATCH_MAX` records at consecutive offsets.
 
-        Returns the position of the first one. For a process that passes on what many ask for, this takes a
-        fraction of the time of as many calls of `append`.
+        Returns the position of the first record. This is much faster than calling `append` for each record.
         """
         if self._closing or self._writer is None:
             raise Unavailable("the log is closed or open for reading only")
-        assert len(records) <= limits.APPEND_BATCH_MAX, "they fit into one group"
+        assert len(records) <= limits.APPEND_BATCH_MAX, "the records must fit into one group"
         for record in records:
             check_record(record)
         self._tail(partition)
@@ -126,7 +125,7 @@ class SqliteLog:
         return await done
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Committed records from `offset` on; waits for the first."""
+        """Return committed records from `offset` on, waiting up to `wait_s` if there are none yet."""
         tail = self._check_offset(partition, offset)
         if offset == tail.next_offset and wait_s > 0 and self._writer is not None:
             await tail.wait(wait_s)
@@ -138,7 +137,7 @@ class SqliteLog:
         return self._select(partition, offset, max_records)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(first, next) committed offsets."""
+        """Return the partition's first offset and the offset after its last committed record."""
         tail = self._tail(partition)
         if self._writer is None:
             tail = self._refresh(partition)
@@ -191,7 +190,7 @@ class SqliteLog:
         return rows
 
     def _committed(self, error: PortError | None) -> None:
-        """The group's COMMIT has returned: resolve its appends and start the next group."""
+        """Resolve the appends of the finished group, and start the next group."""
         group, self._group = self._group, None
         assert group is not None
         if error is None:
@@ -221,8 +220,8 @@ class SqliteLog:
         if self._writer is None and offset >= tail.next_offset:
             tail = self._refresh(partition)
         if not tail.first <= offset <= tail.next_offset:
-            wrong = LogBehind if offset > tail.next_offset else Mismatch
-            raise wrong(
+            error_class = LogBehind if offset > tail.next_offset else Mismatch
+            raise error_class(
                 f"partition {partition} of {self._database.path} holds the offsets {tail.first} to "
                 f"{tail.next_offset}, not {offset}; log and ledger do not belong together, "
                 "restore both from the same time"
@@ -231,9 +230,9 @@ class SqliteLog:
 
     def _refresh(self, partition: int) -> Tail:
         """Read how far another process has written."""
-        found = self._find_tail(partition)
-        self._tails[partition] = found
-        return found
+        tail = self._find_tail(partition)
+        self._tails[partition] = tail
+        return tail
 
     def _find_tail(self, partition: int) -> Tail:
         low = partition << PARTITION_SHIFT
@@ -248,17 +247,17 @@ class SqliteLog:
         low = partition << PARTITION_SHIFT
         try:
             rows = self._reader.execute(_SELECT, (low | offset, low | _OFFSETS, max_records))
-            found: list[LogRecord] = []
+            records: list[LogRecord] = []
             size = 0
             for key, append_ms, value, trace, reply_to in islice(rows, max_records):
-                found.append(LogRecord(key & _OFFSETS, append_ms, value, trace, reply_to))
+                records.append(LogRecord(key & _OFFSETS, append_ms, value, trace, reply_to))
                 size += len(value)
                 if size > limits.READ_BATCH_MAX_BYTES:
                     break
             rows.close()
         except (sqlite3.Error, MemoryError) as error:
             raise Unavailable(f"the log cannot be read: {reason(error)}") from error
-        return bounded(found)
+        return bounded(records)
 
 
 def _identify(database: Database, partitions: int | None) -> LogIdentity:

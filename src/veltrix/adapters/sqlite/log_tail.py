@@ -75,7 +75,7 @@ class Tail:
 
 
 def bounded(records: list[LogRecord]) -> list[LogRecord]:
-    """The records up to `limits.READ_BATCH_MAX_BYTES`, but at least one."""
+    """Return the leading records that fit into `limits.READ_BATCH_MAX_BYTES`, but at least one."""
     size = 0
     for index, record in enumerate(records):
         size += len(record.value)

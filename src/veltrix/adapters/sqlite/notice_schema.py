@@ -18,9 +18,9 @@ KIND: Final = Kind("store of notices", 0x56_4C_54_03, 1, "notices", secure_delet
 WAITING: Final = "status IN ('pending', 'unknown')"
 OPEN: Final = "status IN ('pending', 'attempting', 'unknown')"
 IS_HELD: Final = f"{WAITING} AND status = 'unknown' AND due_ms IS NULL"
-"""The first condition lets SQLite use the index of waiting notices."""
+"""Matches held notices. The redundant first condition lets SQLite use the index of waiting notices."""
 RELEASED: Final = "status = iif(ordered IS NULL, 'unknown', 'pending')"
-"""The status of a held notice that is sent after all: an ordered one gets back into its line."""
+"""Sets the status of a held notice that is released. An ordered notice returns to its queue."""
 
 NOTICE_COLUMNS: Final = (
     "id, organizer, event, partition, seq, kind, registration, recipient, channel, key_id, created_ms, "

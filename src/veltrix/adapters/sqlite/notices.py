@@ -1,4 +1,9 @@
-"""Notification's store in a SQLite file."""
+"""The SQLite store of the notification service.
+
+A notice is one mail or webhook to deliver, and `place` is its row id. The inbox is the position of the last
+fact processed in each partition. A held notice may have been sent before a restore, so it waits to be
+released.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +65,7 @@ _LISTED: Final = "coalesce((SELECT place FROM listed), 0)"
 _UNLISTED: Final = f"SELECT {_LISTED}, coalesce(max(place), 0) FROM notices"
 _LIST: Final = "INSERT INTO recipients SELECT recipient, place FROM notices WHERE place > ? AND place <= ?"
 _LIST_ROWS: Final = 5_000
-"""Notices listed in one transaction: about ten milliseconds of work in its thread."""
+"""Notices indexed per transaction: about ten milliseconds of work in the writer's thread."""
 _OF_PERSON: Final = f"""
 SELECT place, id, status FROM notices
 WHERE event = ?2 AND place IN (SELECT place FROM recipients WHERE recipient = ?1)
@@ -103,31 +108,33 @@ class SqliteNotices(SqliteDeliveries):
         return 0 if row is None else row[0]
 
     async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
-        moved: Moved = Counter()
+        count_changes: Moved = Counter()
         erased: list[str] = []
         if planned.erased:
             await self._list_recipients()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             _move_inbox(connection, partition, after_seq, upto_seq)
-            self._add(planned.notices, moved, at_once=bool(planned.erased))
+            self._add(planned.notices, count_changes, at_once=bool(planned.erased))
             connection.executemany(_ADD_JOB, map(_job_row, planned.jobs))
             for event, person in planned.erased:
-                erased += _suppress(connection, event, person, moved)
-        self._count(counts, moved)
+                erased += _suppress(connection, event, person, count_changes)
+        self._count(counts, count_changes)
         return erased
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
-        moved: Moved = Counter()
+        count_changes: Moved = Counter()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            claimed, wrote = claim(connection, now_ms, limit, lease_ms, allowed, moved, self._writer.defer)
+            claimed, wrote = claim(
+                connection, now_ms, limit, lease_ms, allowed, count_changes, self._writer.defer
+            )
             if not wrote:
                 self._writer.rollback()
-        self._count(counts, moved)
+        self._count(counts, count_changes)
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
@@ -138,13 +145,13 @@ class SqliteNotices(SqliteDeliveries):
         return notices
 
     async def finish(self, results: Sequence[Result]) -> int:
-        moved: Moved = Counter()
+        count_changes: Moved = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            recorded = finish(connection, results, moved, self._writer.defer)
+            recorded = finish(connection, results, count_changes, self._writer.defer)
             if not recorded:
                 self._writer.rollback()
-        self._count(counts, moved)
+        self._count(counts, count_changes)
         return recorded
 
     async def jobs(self, limit: int) -> list[FanOut]:
@@ -154,21 +161,21 @@ class SqliteNotices(SqliteDeliveries):
             return [FanOut(*row) for row in connection.execute(query, (limit,))]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
-        moved: Moved = Counter()
+        count_changes: Moved = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             where = "WHERE partition = ? AND seq = ? AND after_arrival = ?"
             key = (job.partition, job.seq, job.after_arrival)
             if upto_arrival is None:
-                done = connection.execute(f"DELETE FROM jobs {where}", key).rowcount
+                changed_rows = connection.execute(f"DELETE FROM jobs {where}", key).rowcount
             else:
-                done = connection.execute(
+                changed_rows = connection.execute(
                     f"UPDATE jobs SET after_arrival = ? {where}", (upto_arrival, *key)
                 ).rowcount
-            if done != 1:
+            if changed_rows != 1:
                 raise Fenced(f"job {job.partition}/{job.seq} is no longer at arrival {job.after_arrival}")
-            self._add(notices, moved)
-        self._count(counts, moved)
+            self._add(notices, count_changes)
+        self._count(counts, count_changes)
 
     async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
         query = (
@@ -183,7 +190,7 @@ class SqliteNotices(SqliteDeliveries):
         ]
 
     async def hold(self, partition: int, upto_seq: int) -> int:
-        moved: Moved = Counter()
+        count_changes: Moved = Counter()
         total = 0
         planned_upto = max(upto_seq, self._holds.get(partition, 0))
         async with self._writer.transaction() as connection:
@@ -191,11 +198,11 @@ class SqliteNotices(SqliteDeliveries):
             connection.execute("INSERT OR REPLACE INTO holds VALUES (?, ?)", (partition, planned_upto))
             for status in sorted(_OPEN):
                 held = connection.execute(_HOLD, (HELD, partition, upto_seq, status)).rowcount
-                moved[status] -= held
-                moved["unknown"] += held
+                count_changes[status] -= held
+                count_changes["unknown"] += held
                 total += held
         self._holds[partition] = planned_upto
-        self._count(counts, moved)
+        self._count(counts, count_changes)
         return total
 
     async def release(self, *, send: bool) -> int:
@@ -205,8 +212,10 @@ class SqliteNotices(SqliteDeliveries):
             connection.execute(_SEND_HELD if send else _DROP_HELD)
             if released and not send:
                 advance_lines(connection, 0)
-        moved = {"unknown": -ordered, "pending": ordered}
-        self._count(counts, Counter(moved if send else {"unknown": -released, "suppressed": released}))
+        count_changes = {"unknown": -ordered, "pending": ordered}
+        self._count(
+            counts, Counter(count_changes if send else {"unknown": -released, "suppressed": released})
+        )
         return int(released)
 
     async def held(self) -> int:
@@ -238,26 +247,27 @@ class SqliteNotices(SqliteDeliveries):
                 self._writer.defer(partial(_list, after=listed, upto=upto))
 
     def _is_held(self, notice: Notice, now_ms: int) -> bool:
-        """A follow-up that is not due yet cannot have been sent."""
+        """Return whether a hold covers the notice. Follow-ups that are not due yet are exempt."""
         origin = fact_partition_of(notice.partition) if self._holds else None
         if origin is None or notice.seq > self._holds.get(origin, 0):
             return False
         return notice.partition >= 0 or notice.first_due_ms <= now_ms
 
-    def _add(self, notices: Sequence[Notice], moved: Moved, *, at_once: bool = False) -> None:
+    def _add(self, notices: Sequence[Notice], count_changes: Moved, *, at_once: bool = False) -> None:
         """Insert notices, now or with the COMMIT. Existing ones are left as they are."""
         now_ms = self._clock.now_ms()
-        due = [each for each in notices if not self._is_held(each, now_ms)]
+        due = [notice for notice in notices if not self._is_held(notice, now_ms)]
         rows = [
-            (*row, each.first_due_ms, now_ms) for each, row in zip(due, notice_rows(due, NONE), strict=True)
+            (*row, notice.first_due_ms, now_ms)
+            for notice, row in zip(due, notice_rows(due, NONE), strict=True)
         ]
-        held = notice_rows(each for each in notices if self._is_held(each, now_ms))
+        held = notice_rows(notice for notice in notices if self._is_held(notice, now_ms))
 
         def insert(connection: sqlite3.Connection) -> None:
             for row in held:
-                moved["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
+                count_changes["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
             for statement, values in rows_statements(_ADD, rows, _KEEP, _ADDED):
-                moved["pending"] += connection.execute(statement, values).rowcount
+                count_changes["pending"] += connection.execute(statement, values).rowcount
 
         if at_once:
             insert(self._writer.connection)
@@ -267,10 +277,10 @@ class SqliteNotices(SqliteDeliveries):
 
 def _move_inbox(connection: sqlite3.Connection, partition: int, after_seq: int, upto_seq: int) -> None:
     connection.execute("INSERT INTO positions VALUES (?, 0) ON CONFLICT DO NOTHING", (partition,))
-    moved = connection.execute(
+    changed_rows = connection.execute(
         "UPDATE positions SET seq = ? WHERE partition = ? AND seq = ?", (upto_seq, partition, after_seq)
     ).rowcount
-    if moved != 1:
+    if changed_rows != 1:
         raise Fenced(f"the inbox of partition {partition} is not at {after_seq}")
 
 
@@ -292,12 +302,12 @@ def _job_row(job: FanOut) -> tuple[Any, ...]:
     )
 
 
-def _suppress(connection: sqlite3.Connection, event: str, person: str, moved: Moved) -> list[str]:
+def _suppress(connection: sqlite3.Connection, event: str, person: str, count_changes: Moved) -> list[str]:
     """Suppress a person's open notices; returns the ids of all their notices."""
     rows = connection.execute(_OF_PERSON, (person, event)).fetchall()
     for place, _, status in rows:
         if status in _OPEN:
             connection.execute(_SUPPRESS, (place,))
-            moved[status] -= 1
-            moved["suppressed"] += 1
+            count_changes[status] -= 1
+            count_changes["suppressed"] += 1
     return [notice for _, notice, _ in rows]

@@ -1,4 +1,4 @@
-"""Queries on the ledger's file."""
+"""Read-only queries on the SQLite ledger. The table `seats` holds tickets; `spots` holds their seats."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.ledger import ADDON_WAITING, Head, Term
 from veltrix.ports.queries import EventView, Filter, pool_views
 
-_Kept = TypeVar("_Kept")
+_Value = TypeVar("_Value")
 
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
@@ -53,7 +53,8 @@ _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN ({of_commands('SELECT ?1 AS it', '?2', '?3')})"
 )
 _HISTORY: Final = f"""
-SELECT {DECISION_COLUMNS}, (SELECT data FROM facts WHERE id = d.id >> {SHIFT} << {SHIFT} | d.own_seq)
+SELECT {DECISION_COLUMNS},
+    (SELECT data FROM facts WHERE id = d.id >> {SHIFT} << {SHIFT} | d.own_seq)
 FROM decisions d
 WHERE id IN ({of_people("SELECT ?1 AS it", "?5", "?6")}) AND event = ?2 AND id & {NUMBERS} > ?3
 ORDER BY id LIMIT ?4
@@ -80,7 +81,8 @@ SELECT asked.value ->> 0, (
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
 _FACTS_OF: Final = f"""
 SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
-    ON f.id >= (?2 << {SHIFT}) + max(d.first_seq, ?3) AND f.id < (?2 << {SHIFT}) + d.first_seq + d.facts
+    ON f.id >= (?2 << {SHIFT}) + max(d.first_seq, ?3)
+    AND f.id < (?2 << {SHIFT}) + d.first_seq + d.facts
 WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d.facts > 0
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
@@ -94,7 +96,7 @@ _PAGE: Final = f"""
 SELECT arrival, status, snapshot FROM registrations
 WHERE event = ? AND arrival > ? AND {_KEPT} ORDER BY arrival LIMIT ?
 """
-# "registration > ''" is always true. It makes SQLite prefer the small index of waiting seats to all seats.
+# "registration > ''" is always true. It makes SQLite prefer the small index of waiting add-ons.
 _WAITS: Final = f"event = ?1 AND status = '{ADDON_WAITING}' AND registration > ''"
 _PAGE_WAITING: Final = f"""
 SELECT r.arrival, r.status, r.snapshot
@@ -156,10 +158,10 @@ class SqliteQueries:
         self._views: dict[str, EventView] = {}
 
     async def event(self, event: str) -> EventView | None:
-        """One event with its numbers. They are cached until the next batch."""
-        known = self._views.get(event)
-        if known and self._snapshots.rows(_NEXT_OFFSET, (known.partition,)) == [(known.next_offset,)]:
-            return known
+        """Return an event with its counts. The view is cached until the partition's next batch."""
+        cached = self._views.get(event)
+        if cached and self._snapshots.rows(_NEXT_OFFSET, (cached.partition,)) == [(cached.next_offset,)]:
+            return cached
         return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_THERE}", event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
@@ -200,23 +202,23 @@ class SqliteQueries:
         if wanted.person is not None or wanted.guest is not None:
             return self._of_one(wanted, after)[:limit]
         query = _PAGE_WAITING if wanted.waiting_addons else _PAGE
-        found: list[Registration] = []
+        matches: list[Registration] = []
         statuses = None if wanted.statuses is None else {status.value for status in wanted.statuses}
         async with self._snapshots.scan() as connection:
-            place, full = after, True
-            while full:
-                full = False
-                rows = connection.execute(query, (wanted.event, place, SCAN_ROWS))
+            last_arrival, page_is_full = after, True
+            while page_is_full:
+                page_is_full = False
+                rows = connection.execute(query, (wanted.event, last_arrival, SCAN_ROWS))
                 for number, (arrival, status, snapshot) in enumerate(rows, 1):
-                    if len(found) >= limit:
-                        return found
+                    if len(matches) >= limit:
+                        return matches
                     if statuses is None or status in statuses:
                         registration = registration_of(snapshot)
                         if not wanted.reads_seats or wanted.matches(registration):
-                            found.append(registration)
-                    place, full = arrival, number == SCAN_ROWS
+                            matches.append(registration)
+                    last_arrival, page_is_full = arrival, number == SCAN_ROWS
                 await asyncio.sleep(0)
-        return found
+        return matches
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
         listed: dict[str, Entry] = {}
@@ -236,12 +238,17 @@ class SqliteQueries:
         return int(rows[0][0])
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
-        asked = json_of([(each.id, each.event, each.person, each.arrival) for each in registrations])
-        people = {each.person for each in registrations}
+        candidates = json_of(
+            [
+                (registration.id, registration.event, registration.person, registration.arrival)
+                for registration in registrations
+            ]
+        )
+        people = {registration.person for registration in registrations}
         with self._snapshots.now() as connection:
             newest = self._newest.of_people(connection, people, holder=True)
-            rows = connection.execute(_EARLIER, (asked, self._blocks.listed(connection), newest))
-            return {registration: before for registration, before in rows if before is not None}
+            rows = connection.execute(_EARLIER, (candidates, self._blocks.listed(connection), newest))
+            return {registration: earlier_id for registration, earlier_id in rows if earlier_id is not None}
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
         with self._snapshots.now() as connection:
@@ -322,8 +329,8 @@ class SqliteQueries:
 
     def _view(self, connection: sqlite3.Connection, row: tuple[Any, ...]) -> EventView:
         (next_offset,) = connection.execute(_NEXT_OFFSET, (row[1],)).fetchone()
-        if (known := self._views.get(row[0])) and known.next_offset == next_offset:
-            return known
+        if (cached := self._views.get(row[0])) and cached.next_offset == next_offset:
+            return cached
         event = self._decode_event(row)
         pools, slots_taken = pool_views(event, connection.execute(_POOLS, (event.id,)))
         (waiting,) = connection.execute(_WAITING, (event.id,)).fetchone()
@@ -336,9 +343,9 @@ class SqliteQueries:
 
     def _decode_event(self, row: tuple[Any, ...]) -> Event:
         """Decode an event. Events are read far more often than they change, so decoded ones are cached."""
-        known = self._events.get(row[0])
-        if known is not None and (known.version, known.changed_ms) == (row[5], row[8]):
-            return known
+        cached = self._events.get(row[0])
+        if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
+            return cached
         event = event_of(row)
         _keep(self._events, event.id, event)
         return event
@@ -351,7 +358,9 @@ class SqliteQueries:
                 rows = connection.execute(_OF_PERSON, values).fetchall()
             else:
                 rows = connection.execute(_OF_GUEST, (wanted.event, wanted.guest, after)).fetchall()
-        return [each for (snapshot,) in rows if wanted.matches(each := registration_of(snapshot))]
+        return [
+            registration for (snapshot,) in rows if wanted.matches(registration := registration_of(snapshot))
+        ]
 
 
 def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, int, int]]:
@@ -360,12 +369,12 @@ def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, in
     return [rows[key] for key in pool_capacities(event.spec) if key in rows]
 
 
-def _keep(kept: dict[str, _Kept], key: str, value: _Kept) -> None:
+def _keep(cache: dict[str, _Value], key: str, value: _Value) -> None:
     """Cache a value, and drop the oldest ones when there are too many."""
-    kept.pop(key, None)
-    if len(kept) >= limits.EVENTS_CACHED:
-        del kept[next(iter(kept))]
-    kept[key] = value
+    cache.pop(key, None)
+    if len(cache) >= limits.EVENTS_CACHED:
+        del cache[next(iter(cache))]
+    cache[key] = value
 
 
 def head_of(row: tuple[Any, ...]) -> Head:

@@ -48,16 +48,22 @@ class SqliteSamples:
         return cls(Database(Path(path), KIND, read_only=True))
 
     async def events(self, after: str, limit: int) -> list[str]:
-        return await self._read(lambda it: [row[0] for row in it.execute(_EVENTS, (after, limit))])
+        return await self._read(
+            lambda connection: [row[0] for row in connection.execute(_EVENTS, (after, limit))]
+        )
 
     async def balance(self, event: str) -> Balance | None:
-        return await self._read(lambda it: _balance(it, event))
+        return await self._read(lambda connection: _balance(connection, event))
 
     async def decisions(self, partition: int, most: int) -> Run | None:
-        return await self._read(lambda it: _run(it, partition, most, "decisions", '"offset"', "next_offset"))
+        return await self._read(
+            lambda connection: _run(connection, partition, most, "decisions", '"offset"', "next_offset")
+        )
 
     async def facts(self, partition: int, most: int) -> Run | None:
-        return await self._read(lambda it: _run(it, partition, most, "facts", "seq", "next_seq"))
+        return await self._read(
+            lambda connection: _run(connection, partition, most, "facts", "seq", "next_seq")
+        )
 
     async def close(self) -> None:
         """Close; safe to call twice."""
@@ -67,17 +73,17 @@ class SqliteSamples:
         await asyncio.get_running_loop().run_in_executor(self._thread, self._connection.close)
         self._thread.shutdown()
 
-    async def _read(self, look: Callable[[sqlite3.Connection], T]) -> T:
+    async def _read(self, read: Callable[[sqlite3.Connection], T]) -> T:
         """Read in the thread: a large event takes some milliseconds, which no request should wait for."""
         if self._closed:
             raise Unavailable(f"{self._name} is closed")
-        return await asyncio.get_running_loop().run_in_executor(self._thread, self._in_snapshot, look)
+        return await asyncio.get_running_loop().run_in_executor(self._thread, self._in_snapshot, read)
 
-    def _in_snapshot(self, look: Callable[[sqlite3.Connection], T]) -> T:
+    def _in_snapshot(self, read: Callable[[sqlite3.Connection], T]) -> T:
         try:
             self._connection.execute("BEGIN")
             try:
-                return look(self._connection)
+                return read(self._connection)
             finally:
                 self._connection.execute("ROLLBACK")
         except (sqlite3.Error, MemoryError) as error:
@@ -89,18 +95,29 @@ def _balance(connection: sqlite3.Connection, event: str) -> Balance | None:
     if row is None:
         return None
     pools = {pool: PoolNumbers(*numbers) for pool, *numbers in connection.execute(_POOLS, (event,))}
-    seats = dict(connection.execute(_SEATS, (event,)).fetchall())
-    return Balance(event, pools, seats, {each.key: each.pools for each in decode_spec(row[0]).categories})
+    tickets = dict(connection.execute(_SEATS, (event,)).fetchall())
+    return Balance(
+        event,
+        pools,
+        tickets,
+        {ticket_type.key: ticket_type.pools for ticket_type in decode_spec(row[0]).categories},
+    )
 
 
 def _run(
-    connection: sqlite3.Connection, partition: int, most: int, table: str, number: str, following: str
+    connection: sqlite3.Connection,
+    partition: int,
+    limit: int,
+    table: str,
+    number_column: str,
+    next_column: str,
 ) -> Run | None:
+    """Summarize the partition's last `limit` row numbers, so that the caller can detect gaps."""
     row = connection.execute(
-        f"SELECT {following} FROM partitions WHERE partition = ?", (partition,)
+        f"SELECT {next_column} FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()
     if row is None:
         return None
-    bounds = (key_of(partition, max(0, row[0] - most)), key_of(partition + 1, 0))
-    count, first, last = connection.execute(_RUN.format(number=number, table=table), bounds).fetchone()
+    bounds = (key_of(partition, max(0, row[0] - limit)), key_of(partition + 1, 0))
+    count, first, last = connection.execute(_RUN.format(number=number_column, table=table), bounds).fetchone()
     return Run(count, first, last, row[0])

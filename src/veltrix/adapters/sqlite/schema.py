@@ -29,24 +29,24 @@ UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
 
 BLOCK_SHIFT: Final = 14
 BLOCK: Final = f"id >> {BLOCK_SHIFT}"
-"""The block of a decision."""
+"""SQL expression for a decision's block, a fixed-size range of ids."""
 
 _FOUND: Final = {
     "decisions_by_command": f"SELECT {BLOCK} AS block, command, id FROM decisions WHERE {FIRST}",
     "decisions_by_person": f"SELECT {BLOCK} AS block, person, {HOLDER} AS holder, id FROM decisions "
     "WHERE person IS NOT NULL",
 }
-"""The rows of the tables by which decisions are found (`finding.py`)."""
+"""The query that fills each index table (`decision_index.py`)."""
 _FILL: Final = tuple(
     f"INSERT INTO {table} {query} {{range}} ORDER BY 1, 2 ON CONFLICT DO NOTHING"
     for table, query in _FOUND.items()
 )
-FILL_RANGE: Final = tuple(each.format(range="AND id >= ? AND id < ?") for each in _FILL)
-"""Add the decisions between two ids to these tables."""
+FILL_RANGE: Final = tuple(sql.format(range="AND id >= ? AND id < ?") for sql in _FILL)
+"""Statements that add the decisions between two ids to the index tables."""
 
-# Until version 2, indexes were in their place. Programs of version 1 cannot read compressed JSON.
+# Up to version 2, ordinary indexes were used instead. Programs of version 1 cannot read compressed JSON.
 _FROM_VERSION_2: Final = (
-    *(each.format(range="") for each in _FILL),
+    *(sql.format(range="") for sql in _FILL),
     *(
         f"DROP INDEX IF EXISTS {name}"
         for name in ("one_first_decision", "decisions_by_holder", "decisions_by_named")
@@ -82,12 +82,12 @@ decode_uses = _uses_decoder.decode
 
 
 def registration_of(cell: bytes) -> Registration:
-    """The registration in a `snapshot`."""
+    """Decode the column `registrations.snapshot`."""
     return _registration_decoder.decode(unpacked(cell))
 
 
 def fact_of(cell: bytes) -> NumberedFact:
-    """The fact in a `data`."""
+    """Decode the column `facts.data`."""
     return decode_fact(unpacked(cell))
 
 

@@ -26,7 +26,7 @@ class Snapshots:
 
     @contextmanager
     def now(self) -> Iterator[sqlite3.Connection]:
-        """For statements without an await between them."""
+        """Open a read transaction on the shared connection. The caller must not await inside it."""
         self._check_open()
         with _reading(self._name, self._reader) as connection:
             yield connection
@@ -41,7 +41,10 @@ class Snapshots:
 
     @asynccontextmanager
     async def scan(self) -> AsyncIterator[sqlite3.Connection]:
-        """For a long read that lets other tasks run between its pages. The WAL cannot restart meanwhile."""
+        """Open a read transaction on a separate connection, for a long read that awaits between pages.
+
+        The WAL cannot restart while the transaction is open.
+        """
         self._check_open()
         connection = self._idle.pop() if self._idle else self._database.connect()
         try:
@@ -54,7 +57,7 @@ class Snapshots:
                 self._idle.append(connection)
 
     def close(self) -> None:
-        """Close. Running scans fail, or close their connection when they end."""
+        """Close the connections. Running scans fail, or close their connection when they end."""
         self._closed = True
         for connection in (self._reader, *self._idle):
             connection.close()

@@ -1,4 +1,4 @@
-"""What stores have in common that are read and written a few rows at a time, each in a file of its own."""
+"""Base class for stores that have their own SQLite file and access a few rows at a time."""
 
 from __future__ import annotations
 

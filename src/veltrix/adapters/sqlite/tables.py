@@ -1,4 +1,4 @@
-"""Files for the stores in `adapters/sql`. The command line writes them too while the platform runs."""
+"""SQLite backends for the stores in `adapters/sql`. The CLI may write to them while the server runs."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Run = Callable[..., Awaitable[list[Any]]]
 
 
 class TablesFile(FileStore):
-    """Runs statements that are written for PostgreSQL."""
+    """A SQLite file that accepts statements written for PostgreSQL."""
 
     def __init__(self, database: Database) -> None:
         super().__init__(database)
@@ -28,7 +28,6 @@ class TablesFile(FileStore):
         """Commits `_group`. None once the group takes no more statements."""
 
     async def read(self, query: str, *values: Any) -> list[Any]:
-        """The rows that a query finds."""
         return self._snapshots.rows(_translated(query), values)
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
@@ -94,5 +93,5 @@ class OutreachFile(TablesFile):
 
 @lru_cache(maxsize=256)
 def _translated(statement: str) -> str:
-    """SQLite marks values by `?1`, and its files have no schemas."""
+    """Translate a PostgreSQL statement: `$1` becomes `?1`, and schema prefixes are removed."""
     return re.sub(r"\b(registration|outreach)\.", "", statement).replace("$", "?")

@@ -36,7 +36,7 @@ def needed_names(directory: Path) -> set[str]:
 
 
 def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
-    """The contents by document id; empty if the file is lost."""
+    """Return an upload's parts by document id, or an empty dict if its file is missing or damaged."""
     try:
         content = (directory / FILES / _name(organizer, about)).read_bytes()
         return msgspec.msgpack.decode(content, type=dict[str, bytes])

@@ -44,8 +44,11 @@ DELETE FROM keys WHERE number < ? AND number > (
     ORDER BY number LIMIT 1 OFFSET 500
 )
 """
-"""Frees the unused keys that a stop has destroyed. The last row stays, so that no id is used twice. So do
-five pages after the last key, because SQLite rebalances the neighbours of an emptied page."""
+"""Deletes the rows of unused keys that were destroyed at shutdown.
+
+It keeps the last row, so that no id is reused, and five pages after the last live key, because SQLite
+rebalances the neighbours of an empty page.
+"""
 _RECOVER: Final = "UPDATE keys SET cell = ? WHERE number = ? AND key IS NULL"
 
 
@@ -62,9 +65,9 @@ class SqliteVault(FileStore):
         self._truncating: asyncio.Task[None] | None = None
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
-        """Create keys; they are on disk when it returns."""
+        """Create `count` keys, and return them with their ids once they are durable."""
         random = os.urandom(count * KEY_BYTES)
-        keys = [random[at : at + KEY_BYTES] for at in range(0, len(random), KEY_BYTES)]
+        keys = [random[start : start + KEY_BYTES] for start in range(0, len(random), KEY_BYTES)]
         async with self._writer.transaction() as connection:
             (last,) = connection.execute(_LAST).fetchone()
             if last is None:
@@ -90,8 +93,8 @@ class SqliteVault(FileStore):
         """Overwrite keys, in the file and in the write-ahead log."""
         numbers = _numbers(key_ids)
         async with self._writer.transaction() as connection:
-            for at in range(0, len(numbers), _CHUNK):
-                connection.execute(_DESTROY, (_json(numbers[at : at + _CHUNK]),))
+            for start in range(0, len(numbers), _CHUNK):
+                connection.execute(_DESTROY, (_json(numbers[start : start + _CHUNK]),))
                 await asyncio.sleep(0)
         await self.scrub()
 
@@ -127,7 +130,7 @@ class SqliteVault(FileStore):
             return connection.executemany(_RECOVER, rows).rowcount
 
     async def remember_master_key(self, mark: bytes) -> None:
-        """Record the mark of the master key that this vault is used with."""
+        """Store the fingerprint (`mark`) of the master key that this vault is used with."""
         async with self._writer.transaction() as connection:
             if connection.execute("SELECT mark FROM master_key").fetchall() == [(mark,)]:
                 self._writer.rollback()
@@ -137,13 +140,13 @@ class SqliteVault(FileStore):
 
 
 def master_key_mark(path: Path) -> bytes | None:
-    """The mark of the master key that a vault was used with. Version 0.1.0 recorded none."""
+    """Return the stored fingerprint of the master key. Vaults of version 0.1.0 have none."""
     rows = rows_of(path, KIND, "master_key", "SELECT mark FROM master_key")
     return rows[0][0] if rows else None
 
 
 def _numbers(key_ids: Sequence[str]) -> list[int]:
-    """The numbers of well-formed ids. Others cannot belong to a key and are skipped."""
+    """Convert key ids to row numbers, skipping malformed ids."""
     numbers = (int(key_id[len(KEY) :], 16) for key_id in key_ids if is_id(KEY, key_id))
     return [number for number in numbers if number < 1 << 63]
 

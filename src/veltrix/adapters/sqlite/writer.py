@@ -81,29 +81,30 @@ def rows_statement(
 def rows_statements(
     head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*"
 ) -> list[Statement]:
-    """The same for any number of rows, including none, in as few statements as possible."""
+    """Build as few `rows_statement` inserts as possible for any number of rows, including none."""
     if not rows:
         return []
-    most = min(ROWS_MAX, VALUES_MAX // len(rows[0]))
-    while _size_for(most) > most:
-        most -= most // 4
+    batch_rows = min(ROWS_MAX, VALUES_MAX // len(rows[0]))
+    while _size_for(batch_rows) > batch_rows:
+        batch_rows -= batch_rows // 4
     return [
-        rows_statement(head, rows[start : start + most], tail, columns) for start in range(0, len(rows), most)
+        rows_statement(head, rows[start : start + batch_rows], tail, columns)
+        for start in range(0, len(rows), batch_rows)
     ]
 
 
 def _size_for(rows: int) -> int:
-    """The next power of two, or three quarters of it."""
+    """Round a row count up to a power of two, or to three quarters of one."""
     size = 1 << (rows - 1).bit_length()
     return size - size // 4 if rows <= size - size // 4 else size
 
 
 @lru_cache(maxsize=256)
 def _text(head: str, columns: str, width: int, size: int, tail: str) -> str:
-    """Cached, because the connection finds a prepared statement by its text, which may be long."""
-    marks = f"({', '.join('?' * width)})"
-    listed = ", ".join([marks] * size)
-    return f"{head} SELECT {columns} FROM (VALUES {listed}) WHERE column1 <> {NONE} {tail}"
+    """Build the INSERT text. Cached, because prepared statements are looked up by this long string."""
+    placeholders = f"({', '.join('?' * width)})"
+    all_placeholders = ", ".join([placeholders] * size)
+    return f"{head} SELECT {columns} FROM (VALUES {all_placeholders}) WHERE column1 <> {NONE} {tail}"
 
 
 class Writer:
@@ -124,7 +125,6 @@ class Writer:
 
     @property
     def closed(self) -> bool:
-        """Whether the writer is closed."""
         return self._closed
 
     @asynccontextmanager
@@ -152,7 +152,7 @@ class Writer:
     async def run(self, prepared: Callable[[sqlite3.Connection], Sequence[Statement]]) -> None:
         """Run one transaction in the thread, preferably a single statement; returns once it is durable.
 
-        `prepared` is called for the statements when the connection is free. Raises `Forbidden` when a
+        `prepared` is called for the statements when the connection is free. Raises `ConstraintViolation` if a
         constraint is violated, `Rejected` for values that SQLite cannot store, `Unavailable`, or
         `OutcomeUnknown`.
         """
@@ -165,9 +165,9 @@ class Writer:
                 statements = prepared(self.connection)
             except (sqlite3.Error, MemoryError, OverflowError, UnicodeError, TypeError) as error:
                 raise self._refused(error) from error
-            failed = await _until_done(lambda done: self.run_soon(statements, done))
-            if failed is not None:
-                raise failed
+            failure = await _until_done(lambda done: self.run_soon(statements, done))
+            if failure is not None:
+                raise failure
 
     def run_soon(self, statements: Sequence[Statement], done: Done) -> None:
         """Run a transaction in the thread and call `done` on the event loop, as `commit_soon` does."""
@@ -191,7 +191,7 @@ class Writer:
                 self.connection.execute("ROLLBACK")
 
     def defer(self, work: Work) -> None:
-        """Run this in the thread just before the COMMIT. If it raises, nothing is written."""
+        """Schedule `work` to run in the thread just before the COMMIT. If it raises, nothing is written."""
         self._deferred.append(work)
 
     def commit_soon(self, done: Done) -> None:
@@ -208,11 +208,11 @@ class Writer:
         if error is not None:
             raise error
 
-    def when_rested(self, call: Callable[[], None]) -> bool:
-        """Whether a checkpoint is running; if so, `call` is called once a transaction may begin."""
+    def when_rested(self, callback: Callable[[], None]) -> bool:
+        """If a checkpoint is running, schedule `callback` for its end and return True."""
         if self._checkpointing is None:
             return False
-        self._checkpointing.add_done_callback(lambda _: call())
+        self._checkpointing.add_done_callback(lambda _: callback())
         return True
 
     async def truncate_wal(self) -> None:
@@ -251,9 +251,7 @@ class Writer:
         self._jobs.put((job, asyncio.get_running_loop(), done))
 
     def _work(self) -> None:
-        with suppress(
-            OSError
-        ):  # only Linux has this file; Python itself tells no system the names of threads
+        with suppress(OSError):  # set the OS thread name, which Python does not (Linux only)
             Path(f"/proc/self/task/{threading.get_native_id()}/comm").write_text(self._name, "utf-8")
         while (item := self._jobs.get()) is not None:
             job, loop, done = item
@@ -262,7 +260,7 @@ class Writer:
                 loop.call_soon_threadsafe(done, outcome)
 
     def _refused(self, error: Exception) -> PortError:
-        """The port's error for an error before the COMMIT."""
+        """Convert an error that was raised before the COMMIT to a `PortError`."""
         if isinstance(error, PortError):
             return error
         if isinstance(error, sqlite3.IntegrityError | sqlite3.DataError | OverflowError | UnicodeError):
@@ -278,19 +276,19 @@ class Writer:
         except Exception as error:  # report any error to the event loop and keep the thread alive
             self.rollback()
             return self._refused(error)
-        failed = self._run("COMMIT")
-        if failed is not None:
+        failure = self._run("COMMIT")
+        if failure is not None:
             self.rollback()
-        return failed
+        return failure
 
     def _run_all(self, statements: Sequence[Statement]) -> PortError | None:
         if len(statements) == 1:
             return self._run(*statements[0])
         for statement, values in (("BEGIN IMMEDIATE", ()), *statements, ("COMMIT", ())):
-            failed = self._run(statement, values)
-            if failed is not None:
+            failure = self._run(statement, values)
+            if failure is not None:
                 self.rollback()
-                return failed
+                return failure
         return None
 
     def _run(self, statement: str, values: Sequence[object] = ()) -> PortError | None:
@@ -330,7 +328,7 @@ class Writer:
 
 
 async def _until_done(submit: Callable[[Done], None]) -> PortError | None:
-    """Submit and return the outcome. A cancellation takes effect after that."""
+    """Submit a job and return its error, or None. Cancellation is delayed until the job is done."""
     future: asyncio.Future[PortError | None] = asyncio.get_running_loop().create_future()
     submit(future.set_result)
     return await uninterrupted(future)

@@ -24,7 +24,7 @@ class _Refused(msgspec.Struct):
 
 
 class ApplePushes:
-    """Sends empty messages about passes of one type, with their certificate. APNs speaks only HTTP/2."""
+    """APNs client for one pass type. Sends empty pushes over HTTP/2, with that type's certificate."""
 
     def __init__(
         self, url: str, pass_type: str, certificates: Path, key: Path, route: Route = DIRECT
@@ -36,26 +36,26 @@ class ApplePushes:
         self._client: httpx2.AsyncClient | None = None
 
     async def tell(self, phone: str) -> bool:
-        """Ask one phone."""
+        """Send a push to the device token `phone`. Return False if APNs does not know the token."""
         import httpx2
 
         try:
-            answer = await self._connected().post(
+            response = await self._connected().post(
                 f"{self._url}/3/device/{phone}", headers={"apns-topic": self._type}, content=b"{}"
             )
         except httpx2.HTTPError as error:
             raise Unavailable(f"Apple's push service does not answer: {type(error).__name__}") from error
-        if answer.status_code == _OK:
+        if response.status_code == _OK:
             return True
-        if answer.status_code == _BUSY or answer.is_server_error:
-            raise Unavailable(f"Apple's push service is busy ({answer.status_code})")
+        if response.status_code == _BUSY or response.is_server_error:
+            raise Unavailable(f"Apple's push service is busy ({response.status_code})")
         try:
-            reason = msgspec.json.decode(answer.content, type=_Refused).reason
+            reason = msgspec.json.decode(response.content, type=_Refused).reason
         except msgspec.DecodeError:
             reason = ""
-        if answer.status_code == _GONE or reason in _UNKNOWN_PHONE:
+        if response.status_code == _GONE or reason in _UNKNOWN_PHONE:
             return False
-        raise Rejected(f"Apple's push service refused ({answer.status_code}): {reason[:100]}")
+        raise Rejected(f"Apple's push service refused ({response.status_code}): {reason[:100]}")
 
     async def close(self) -> None:
         """Close the connection."""

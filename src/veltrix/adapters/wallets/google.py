@@ -1,4 +1,4 @@
-"""Google Wallet's objects, through its REST API."""
+"""Client for the Google Wallet REST API, which stores pass classes and objects."""
 
 from __future__ import annotations
 
@@ -49,17 +49,17 @@ class GoogleObjects:
         self._until_s = 0.0
 
     async def put(self, kind: str, content: Mapping[str, Any]) -> None:
-        """Replace an object, or make it if Google does not know it."""
+        """Replace an object, or create it if it does not exist."""
         path = f"{self._url}/{kind}"
-        answer = await self._ask("PUT", f"{path}/{content['id']}", content)
-        if answer.status_code == _MISSING:
-            answer = await self._ask("POST", path, content)
-        if answer.status_code == _EXISTS:  # another process was faster
-            answer = await self._ask("PUT", f"{path}/{content['id']}", content)
-        if answer.status_code == _BUSY or answer.is_server_error:
-            raise Unavailable(f"Google Wallet is busy ({answer.status_code})")
-        if answer.is_error:
-            raise Rejected(f"Google Wallet refused ({answer.status_code})")
+        response = await self._ask("PUT", f"{path}/{content['id']}", content)
+        if response.status_code == _MISSING:
+            response = await self._ask("POST", path, content)
+        if response.status_code == _EXISTS:  # another process was faster
+            response = await self._ask("PUT", f"{path}/{content['id']}", content)
+        if response.status_code == _BUSY or response.is_server_error:
+            raise Unavailable(f"Google Wallet is busy ({response.status_code})")
+        if response.is_error:
+            raise Rejected(f"Google Wallet refused ({response.status_code})")
 
     async def close(self) -> None:
         """Close the connections."""
@@ -68,10 +68,10 @@ class GoogleObjects:
             self._client = None
 
     async def _ask(self, method: str, url: str, content: Mapping[str, Any]) -> httpx2.Response:
-        """The answer, with a new token if Google does not take the old one any more."""
-        answer = await self._send(method, url, headers=await self._headers(), json=content)
-        if answer.status_code != _UNAUTHORIZED:
-            return answer
+        """Send a request, and retry once with a new access token after a 401."""
+        response = await self._send(method, url, headers=await self._headers(), json=content)
+        if response.status_code != _UNAUTHORIZED:
+            return response
         self._token = ""
         return await self._send(method, url, headers=await self._headers(), json=content)
 
@@ -82,13 +82,13 @@ class GoogleObjects:
         if self._token and self._clock.monotonic_s() < self._until_s:
             return self._token
         form = {"grant_type": _GRANT, "assertion": self._assertion()}
-        answer = await self._send("POST", self._account.token_uri, data=form)
-        if answer.is_server_error:
-            raise Unavailable(f"Google's sign-in is busy ({answer.status_code})")
+        response = await self._send("POST", self._account.token_uri, data=form)
+        if response.is_server_error:
+            raise Unavailable(f"Google's sign-in is busy ({response.status_code})")
         try:
-            token = msgspec.json.decode(answer.content, type=_Token)
+            token = msgspec.json.decode(response.content, type=_Token)
         except msgspec.DecodeError:
-            raise Rejected(f"Google does not let the service account in ({answer.status_code})") from None
+            raise Rejected(f"Google does not let the service account in ({response.status_code})") from None
         self._token = token.access_token
         self._until_s = self._clock.monotonic_s() + token.expires_in - _EARLY_S
         return self._token
@@ -102,12 +102,12 @@ class GoogleObjects:
         claims |= {"iat": now_s, "exp": now_s + _LASTS_S}
         return jwt.encode({"alg": "RS256"}, claims, RSAKey.import_key(account.private_key))
 
-    async def _send(self, method: str, url: str, **more: Any) -> httpx2.Response:
+    async def _send(self, method: str, url: str, **options: Any) -> httpx2.Response:
         import httpx2
 
         if self._client is None:
             self._client = self._route.client()
         try:
-            return await self._client.request(method, url, **more)
+            return await self._client.request(method, url, **options)
         except httpx2.HTTPError as error:
             raise Unavailable(f"Google does not answer: {type(error).__name__}") from error

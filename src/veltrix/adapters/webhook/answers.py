@@ -1,6 +1,6 @@
-"""Reads the answers of webhook receivers, as Standard Webhooks 1.0 defines them.
+"""Interprets the responses of webhook receivers, as Standard Webhooks 1.0 defines them.
 
-What follows from an attempt is decided in `notification/retry.py`.
+The retry policy is in `notification/retry.py`.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ _UNSHOWABLE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
 def meaning(status: int) -> Sent:
-    """2xx is accepted and 410 a permanent refusal. Everything else is temporary.
+    """Classify an HTTP status: 2xx is success, 410 a permanent failure, and any other is temporary.
 
-    That includes redirects, which are not followed because their address was not checked.
+    Redirects are temporary failures. They are not followed, because their target was not validated.
     """
     if 200 <= status < 300:
         return Sent.ACCEPTED
@@ -42,5 +42,5 @@ def retry_after_s(value: str | None, now_s: float) -> float | None:
 
 
 def excerpt(content: bytes) -> str:
-    """The beginning of an answer as printable text."""
+    """Decode the start of a response body as printable text."""
     return _UNSHOWABLE.sub("\N{REPLACEMENT CHARACTER}", content.decode("utf-8", "replace"))

@@ -42,11 +42,11 @@ class WebhookDestinations:
             return Finding(Unfit.FRAGMENT)
         addresses = await self._addresses(host)
         for address in addresses:
-            why = self._allowed.refusal(address)
-            if why is not None:
-                return Finding(Unfit.NOT_PUBLIC, f"{address} ({why})")
-        listed = bool(addresses) and all(self._allowed.listed(address) for address in addresses)
-        if parsed.scheme == "http" and not listed:
+            reason = self._allowed.refusal(address)
+            if reason is not None:
+                return Finding(Unfit.NOT_PUBLIC, f"{address} ({reason})")
+        is_allowlisted = bool(addresses) and all(self._allowed.listed(address) for address in addresses)
+        if parsed.scheme == "http" and not is_allowlisted:
             return Finding(Unfit.NOT_HTTPS)
         if not addresses and _LOCAL.fullmatch(host):
             return Finding(Unfit.NOT_PUBLIC, f"{host} (a name of this machine or its network)")
@@ -59,10 +59,10 @@ class WebhookDestinations:
             self._names = None
 
     async def _addresses(self, host: str) -> list[str]:
-        """The present addresses of the host; empty if it does not resolve in time."""
-        written = literal(host)
-        if written is not None:
-            return [written]
+        """Return the host's IP addresses, or an empty list if it does not resolve in time."""
+        ip_literal = literal(host)
+        if ip_literal is not None:
+            return [ip_literal]
         self._names = self._names or Names()
         try:
             async with asyncio.timeout(limits.WEBHOOK_LOOKUP_S):

@@ -30,8 +30,10 @@ class _Token(msgspec.Struct):
 
 
 class MicrosoftTokens:
-    """Implements `AccessTokens`. Each is used for half of its lifetime. Like a webhook's, `url` must be
-    public or within `networks`."""
+    """Implements `AccessTokens`, renewing each token after half of its lifetime.
+
+    As for webhooks, `url` must be public or within `networks`.
+    """
 
     def __init__(
         self, url: str, networks: Iterable[str], app: MicrosoftApp, secret: str, route: Route = DIRECT
@@ -61,10 +63,10 @@ class MicrosoftTokens:
     async def _request(self) -> _Token:
         client = HttpClient(self._allowed, self._route, body_max_bytes=limits.MAIL_TOKEN_MAX_BYTES)
         try:
-            answer = await client.request("POST", self._url, _FORM, urlencode(self._form).encode())
-            if answer.status in _REFUSED:
+            response = await client.request("POST", self._url, _FORM, urlencode(self._form).encode())
+            if response.status in _REFUSED:
                 raise NoToken(AccountFault.OAUTH_APP, "check the tenant, the client ID and the client secret")
-            return msgspec.json.decode(answer.beginning, type=_Token, strict=False)
+            return msgspec.json.decode(response.beginning, type=_Token, strict=False)
         except (NotSent, Unanswered, ValueError, msgspec.DecodeError) as error:
             raise NoToken(AccountFault.OAUTH_UNREACHABLE, str(error)) from None
         finally:

@@ -1,4 +1,4 @@
-"""Posts webhooks by Standard Webhooks 1.0: a signed request for each attempt."""
+"""Sends webhooks according to Standard Webhooks 1.0, with one signed request per attempt."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class WebhookPoster:
         self._clock_s = clock_s
 
     async def post(self, post: Post) -> Attempt:
-        """Try once. A notice has the same id in every attempt, and each attempt its own timestamp."""
+        """Make one delivery attempt. Retries keep the `webhook-id` and get a new timestamp."""
         if not post.secrets:
             return Attempt(Sent.NOT_SENT, "the endpoint has no secret to sign with", own_fault=True)
         try:
@@ -64,20 +64,22 @@ class WebhookPoster:
             headers["traceparent"] = post.trace
         began_s = self._clock_s()
         try:
-            answer = await self._client.request("POST", post.url, headers, post.body)
+            response = await self._client.request("POST", post.url, headers, post.body)
         except NotSent as error:
             return Attempt(Sent.NOT_SENT, str(error), latency_s=self._clock_s() - began_s)
         except Unanswered as error:
             return Attempt(Sent.UNKNOWN, str(error), latency_s=self._clock_s() - began_s)
-        sent = meaning(answer.status)
+        outcome = meaning(response.status)
         return Attempt(
-            sent,
-            "" if sent is Sent.ACCEPTED else f"answered {answer.status}",
-            retry_after_s=None if sent is Sent.ACCEPTED else retry_after_s(answer.retry_after, time.time()),
-            code=answer.status,
-            excerpt=excerpt(answer.beginning),
+            outcome,
+            "" if outcome is Sent.ACCEPTED else f"answered {response.status}",
+            retry_after_s=None
+            if outcome is Sent.ACCEPTED
+            else retry_after_s(response.retry_after, time.time()),
+            code=response.status,
+            excerpt=excerpt(response.beginning),
             latency_s=self._clock_s() - began_s,
-            gone=answer.status == _GONE,
+            gone=response.status == _GONE,
         )
 
     async def close(self) -> None:

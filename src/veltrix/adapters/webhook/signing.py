@@ -27,8 +27,7 @@ _KEYS_READY_MAX: Final = 1_024
 
 
 class BadSecret(ValueError):
-    """The text is not a valid signing secret. The message does not contain it, because it may be almost
-    one."""
+    """An invalid signing secret. The message omits the value, which may be close to a real secret."""
 
 
 def signatures(secrets: Sequence[str], endpoint: str, notice: str, at_s: int, body: bytes) -> str:
@@ -37,23 +36,23 @@ def signatures(secrets: Sequence[str], endpoint: str, notice: str, at_s: int, bo
     return " ".join([_signature(secret, endpoint, signed) for secret in secrets])
 
 
-def _signature(secret: str, endpoint: str, signed: bytes) -> str:
-    hashed = secret.startswith(PRIVATE) and secret.endswith(V2A)
-    key = _key(secret.removesuffix(V2A) if hashed else secret)
+def _signature(secret: str, endpoint: str, payload: bytes) -> str:
+    is_v2a = secret.startswith(PRIVATE) and secret.endswith(V2A)
+    key = _key(secret.removesuffix(V2A) if is_v2a else secret)
     if isinstance(key, Ed25519PrivateKey):
-        if hashed:
-            digest = hashlib.sha256(b"%s.%s" % (endpoint.encode(), signed)).digest()
+        if is_v2a:
+            digest = hashlib.sha256(b"%s.%s" % (endpoint.encode(), payload)).digest()
             return "v2a," + base64.b64encode(key.sign(digest)).decode()
-        return "v1a," + base64.b64encode(key.sign(signed)).decode()
-    keyed = key.copy()
-    keyed.update(signed)
-    return "v1," + base64.b64encode(keyed.digest()).decode()
+        return "v1a," + base64.b64encode(key.sign(payload)).decode()
+    mac = key.copy()
+    mac.update(payload)
+    return "v1," + base64.b64encode(mac.digest()).decode()
 
 
 @lru_cache(maxsize=_KEYS_READY_MAX)
 def _key(secret: str) -> hmac.HMAC | Ed25519PrivateKey:
     """The key of a secret. Cached, because creating an HMAC takes longer than signing a short body."""
-    prefix = next((each for each in (SYMMETRIC, PRIVATE) if secret.startswith(each)), None)
+    prefix = next((candidate for candidate in (SYMMETRIC, PRIVATE) if secret.startswith(candidate)), None)
     if prefix is None:
         raise BadSecret(f"a secret begins with {SYMMETRIC} or {PRIVATE}")
     try:

@@ -1,4 +1,5 @@
-"""What the processes have in common that the deciding process of `veltrix serve` starts.
+"""Shared code for the child processes of `veltrix serve`, whose main process decides all commands.
 
-`pool.py` keeps them running, `inside.py` is their side of it, and `link.py` and `facts.py` connect both.
+`pool.py` supervises the children, `bootstrap.py` runs inside each child, and `link.py` and `facts.py` carry
+messages between parent and child.
 """

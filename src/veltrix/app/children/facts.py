@@ -1,7 +1,7 @@
-"""Sends replies and published facts to child processes, each fact once.
+"""Encodes replies and published facts for child processes, sending each fact to a child only once.
 
-The fact that answers a command comes with its reply, and again when it is published, which is how all
-processes learn of it. So the deciding process encodes it once, and who has got it already gets its number.
+A command's resulting fact is part of its reply, and is later published to all processes. The main process
+encodes it once, and sends only its sequence number to the child that received the reply.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 @dataclass(slots=True)
 class _Batch:
-    """A published batch. A number stands for the fact that the receiver has."""
+    """A published batch. An integer is the sequence number of a fact that the receiver already has."""
 
     partition: int
     facts: list[NumberedFact | int]
@@ -34,29 +34,29 @@ _decode_batch: Final = msgspec.msgpack.Decoder(_Batch).decode
 
 
 class Outgoing:
-    """The end of the deciding process."""
+    """Encodes replies and published batches in the main process."""
 
     def __init__(self) -> None:
         self._sent: dict[tuple[int, int], tuple[msgspec.Raw, str]] = {}
-        """Facts that came with a reply and are not published yet, and the address that has them."""
+        """Facts sent in a reply but not yet published, each with the address of its recipient."""
 
     def replies(self, address: str, replies: Sequence[Reply]) -> bytes:
-        """The message with these replies for one process."""
+        """Encode replies for the child at `address`."""
         if len(self._sent) > limits.RELAY_BUFFER_MAX:
-            self._sent.clear()  # then they are sent twice
-        told: list[dict[str, object]] = []
+            self._sent.clear()  # these facts will be sent twice
+        items: list[dict[str, object]] = []
         for reply in replies:
-            own = reply.own
-            if own is not None:
-                encoded = msgspec.Raw(_encode(own))
-                self._sent[own.partition, own.seq] = encoded, address
-                told.append({"decision": reply.decision, "own": encoded})
+            fact = reply.own
+            if fact is not None:
+                encoded = msgspec.Raw(_encode(fact))
+                self._sent[fact.partition, fact.seq] = encoded, address
+                items.append({"decision": reply.decision, "own": encoded})
             else:
-                told.append({"decision": reply.decision, "own": None})
-        return _encode(told)
+                items.append({"decision": reply.decision, "own": None})
+        return _encode(items)
 
     def published(self, batch: Published, addresses: Sequence[str]) -> list[bytes]:
-        """The message with this batch for each process."""
+        """Encode a batch, returning one message per address."""
         partition = batch.partition
         facts = [
             (fact.seq, *(self._sent.pop((partition, fact.seq), None) or (msgspec.Raw(_encode(fact)), "")))
@@ -66,7 +66,7 @@ class Outgoing:
             _encode(
                 {
                     "partition": partition,
-                    "facts": [seq if has == address else encoded for seq, encoded, has in facts],
+                    "facts": [seq if recipient == address else encoded for seq, encoded, recipient in facts],
                     "next_offset": batch.next_offset,
                 }
             )
@@ -75,14 +75,14 @@ class Outgoing:
 
 
 class Incoming:
-    """The end of a child process."""
+    """Decodes replies and published batches in a child process."""
 
     def __init__(self) -> None:
         self._received: defaultdict[int, dict[int, NumberedFact]] = defaultdict(dict)
-        """By partition and number, the facts of replies that are not published yet."""
+        """Facts received in replies but not yet published, by partition and sequence number."""
 
     def replies(self, content: bytes) -> list[Reply]:
-        """The replies in a message."""
+        """Decode replies, and keep their facts until they are published."""
         replies = _decode_replies(content)
         for reply in replies:
             if reply.own is not None:
@@ -90,12 +90,12 @@ class Incoming:
         return replies
 
     def published(self, content: bytes) -> Published:
-        """The batch in a message. If a fact is missing, so are those before it: readers notice the gap."""
+        """Decode a batch. If a fact is missing, drop the earlier ones too, so that readers notice the gap."""
         batch = _decode_batch(content)
         received = self._received[batch.partition]
         facts: list[NumberedFact] = []
-        for each in batch.facts:
-            fact = received.get(each) if isinstance(each, int) else each
+        for item in batch.facts:
+            fact = received.get(item) if isinstance(item, int) else item
             if fact is None:
                 facts.clear()
             else:

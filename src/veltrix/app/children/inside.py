@@ -1,4 +1,4 @@
-"""What every child process does: it connects to the deciding process, and opens the files that it reads."""
+"""Startup code for child processes: connects to the main process and opens the shared databases."""
 
 from __future__ import annotations
 
@@ -21,33 +21,30 @@ from veltrix.ports.system import Clock
 
 
 class SharedLedger(SqliteLedger):
-    """Reads the file. The deciding process knows whom nobody needs to look for among millions."""
+    """A ledger that reads the file directly, but uses the Bloom filters of the main process."""
 
     far: Far
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
-        """Those who may have been given more than one registration."""
-        found: set[str] = await self.far.may_hold_several(people)
-        return found
+        repeat_holders: set[str] = await self.far.may_hold_several(people)
+        return repeat_holders
 
 
 class SharedVault(SqliteVault):
-    """Reads keys from the file. The deciding process makes and destroys them: its file has one writer."""
+    """A vault that reads the file directly and forwards writes to the main process, the only writer."""
 
     far: Far
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
-        """Create keys."""
-        made: list[tuple[str, bytes]] = await self.far.reserve(count)
-        return made
+        keys: list[tuple[str, bytes]] = await self.far.reserve(count)
+        return keys
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
-        """Overwrite keys."""
         await self.far.destroy(key_ids)
 
 
 class SharedDocuments(Far):
-    """Reads documents from the file, and leaves writing to the deciding process."""
+    """A document store that reads the file directly and forwards writes to the main process."""
 
     def __init__(self, link: Link, file: DocumentsFile, directory: Path) -> None:
         super().__init__(link, "documents")
@@ -56,33 +53,33 @@ class SharedDocuments(Far):
         self.documents, self.latest = local.documents, local.latest
 
 
-def inherited(number: int) -> socket.socket:
-    """The socket that this process got under a number."""
-    found = socket.socket(fileno=number)
-    found.setblocking(False)
-    return found
+def inherited(descriptor: int) -> socket.socket:
+    """Wrap an inherited file descriptor in a non-blocking socket."""
+    sock = socket.socket(fileno=descriptor)
+    sock.setblocking(False)
+    return sock
 
 
 async def connected(
-    number: int, handlers: Mapping[str, Handler], metrics: Metrics, stop: asyncio.Event
+    descriptor: int, handlers: Mapping[str, Handler], metrics: Metrics, stop: asyncio.Event
 ) -> Link:
-    """The link to the deciding process, which reads `metrics` and sets `stop`. This process ends with it."""
+    """Connect to the main process, which can read `metrics` and set `stop`. Exit if the link is lost."""
     loop = asyncio.get_running_loop()
-    # systemd sends it to all processes at once; the deciding one stops the others in order.
+    # Ignore SIGTERM: systemd sends it to all processes, but the main one stops its children in order.
     loop.add_signal_handler(signal.SIGTERM, lambda: None)
     common: dict[str, Handler] = {
         "values": lambda _: msgspec.msgpack.encode(values_of(metrics.read())),
         "stop": lambda _: stop.set(),
     }
     link = Link({**handlers, **common}, lambda: os._exit(0))
-    await loop.create_connection(lambda: link, sock=inherited(number))
+    await loop.create_connection(lambda: link, sock=inherited(descriptor))
     return link
 
 
 async def ledger_and_vault(
     directory: Path, link: Link, clock: Clock, stack: AsyncExitStack
 ) -> tuple[SharedLedger, SharedVault]:
-    """The files that the deciding process writes and this one reads; `stack` closes them."""
+    """Open the ledger and the vault that the main process writes. `stack` closes them."""
     ledger = await SharedLedger.open(directory / "ledger.db", clock=clock, read_only=True)
     stack.push_async_callback(ledger.close)
     ledger.far = Far(link, "queries")

@@ -1,7 +1,7 @@
-"""Connects two processes of a platform by a socket.
+"""Messages and remote calls between the main process and a child, over a socket.
 
-Everything that is sent in one step of the event loop goes as one message: at thousands of requests a second,
-that is a hundred messages. Both ends run the same version and trust each other, so objects are pickled.
+Messages sent in one iteration of the event loop share a frame, so thousands of requests a second need about a
+hundred frames. Both ends run the same version and trust each other, so objects may be pickled.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[tuple[str, int, Any]]).decode
 
 Handler = Callable[[Any], Any]
-"""Gets what was sent. If it was a question, it returns the answer or an awaitable of it."""
+"""Takes a message's payload. For a request, it returns the response or an awaitable of it."""
 
 
 class Link(asyncio.Protocol):
-    """One end of the connection. `handlers` are by kind of message, `ended` is called when it is lost.
+    """One end of the connection. `handlers` is keyed by message kind; `ended` is called on disconnect.
 
-    Values are what msgpack knows; use `pickled` for others.
+    Payloads must be encodable by msgpack; use `pickled` for other values.
     """
 
     def __init__(self, handlers: Mapping[str, Handler], ended: Callable[[], None]) -> None:
@@ -47,11 +47,10 @@ class Link(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The connection is there."""
         self._transport = cast("asyncio.Transport", transport)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Fail all questions that have no answer."""
+        """Fail all pending requests and cancel running handlers."""
         self._transport = None
         for future in self._asked.values():
             if not future.done():
@@ -63,7 +62,7 @@ class Link(asyncio.Protocol):
 
     @property
     def unsent_bytes(self) -> int:
-        """How much the other process has not read yet."""
+        """The number of bytes in the transport's write buffer."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def close(self) -> None:
@@ -73,35 +72,35 @@ class Link(asyncio.Protocol):
             self._transport.close()
 
     def tell(self, kind: str, value: Any) -> None:
-        """Send a message that has no answer. Does nothing once the connection is lost."""
+        """Send a one-way message. Does nothing once the connection is lost."""
         self._put((kind, 0, value))
 
     def ask(self, kind: str, value: Any) -> asyncio.Future[Any]:
-        """The answer to a question. Raises what its handler raised, or `Unavailable`."""
+        """Send a request. The returned future has the response, the handler's error, or `Unavailable`."""
         future: asyncio.Future[Any] = self._loop.create_future()
         if self._transport is None:
             future.set_exception(Unavailable("the other process has ended"))
             return future
-        self._last = number = self._last + 1
-        self._asked[number] = future
-        self._put((kind, number, value))
+        self._last = request_id = self._last + 1
+        self._asked[request_id] = future
+        self._put((kind, request_id, value))
         return future
 
     def data_received(self, data: bytes) -> None:
         """Handle all complete messages."""
         received = self._received
         received += data
-        at = 0
-        while len(received) - at >= _SIZE.size:
-            end = at + _SIZE.size + _SIZE.unpack_from(received, at)[0]
+        offset = 0
+        while len(received) - offset >= _SIZE.size:
+            end = offset + _SIZE.size + _SIZE.unpack_from(received, offset)[0]
             if len(received) < end:
                 break
-            content = bytes(memoryview(received)[at + _SIZE.size : end])
-            at = end
+            content = bytes(memoryview(received)[offset + _SIZE.size : end])
+            offset = end
             for item in _decode(content):
                 self._handle(*item)
-        if at:
-            del received[:at]
+        if offset:
+            del received[:offset]
 
     def _put(self, item: tuple[str, int, Any]) -> None:
         if not self._waiting:
@@ -114,9 +113,9 @@ class Link(asyncio.Protocol):
             self._transport.write(_SIZE.pack(len(content)) + content)
         self._waiting = []
 
-    def _handle(self, kind: str, number: int, value: Any) -> None:
+    def _handle(self, kind: str, request_id: int, value: Any) -> None:
         if kind in (_ANSWER, _ERROR):
-            future = self._asked.pop(number, None)
+            future = self._asked.pop(request_id, None)
             if future is None or future.done():
                 return
             if kind == _ERROR:
@@ -125,42 +124,40 @@ class Link(asyncio.Protocol):
                 future.set_result(value)
             return
         try:
-            answer = self._handlers[kind](value)
+            response = self._handlers[kind](value)
         except Exception as error:
-            self._failed(kind, number, error)
+            self._failed(kind, request_id, error)
             return
-        if number and isinstance(answer, Awaitable):
-            task = self._loop.create_task(self._answer(kind, number, answer))
+        if request_id and isinstance(response, Awaitable):
+            task = self._loop.create_task(self._answer(kind, request_id, response))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
-        elif number:
-            self._put((_ANSWER, number, answer))
+        elif request_id:
+            self._put((_ANSWER, request_id, response))
 
-    async def _answer(self, kind: str, number: int, answer: Awaitable[Any]) -> None:
+    async def _answer(self, kind: str, request_id: int, response: Awaitable[Any]) -> None:
         try:
-            self._put((_ANSWER, number, await answer))
+            self._put((_ANSWER, request_id, await response))
         except Exception as error:
-            self._failed(kind, number, error)
+            self._failed(kind, request_id, error)
 
-    def _failed(self, kind: str, number: int, error: Exception) -> None:
-        if number:
-            self._put((_ERROR, number, pickled(error)))
+    def _failed(self, kind: str, request_id: int, error: Exception) -> None:
+        if request_id:
+            self._put((_ERROR, request_id, pickled(error)))
         else:
             _log.error("message_failed", kind=kind, error=f"{type(error).__name__}: {error}")
 
 
 def pickled(value: object) -> bytes:
-    """A value for the other process."""
     return pickle.dumps(value, pickle.HIGHEST_PROTOCOL)
 
 
 def unpickled(content: bytes) -> Any:
-    """A value from the other process."""
     return pickle.loads(content)  # noqa: S301 - both processes are parts of one platform
 
 
 class Far:
-    """Calls the async methods of one of the ports in the other process."""
+    """Proxy that calls the async methods of a named port in the other process."""
 
     def __init__(self, link: Link, name: str) -> None:
         self._link = link
@@ -175,6 +172,6 @@ class Far:
 
 
 async def call_near(ports: object, content: bytes) -> bytes:
-    """Make the call that `Far` sent, and return what it gets."""
+    """Run a call from a `RemotePort` on the local `ports`, and return the pickled result."""
     name, method, args, options = unpickled(content)
     return pickled(await getattr(getattr(ports, name), method)(*args, **options))

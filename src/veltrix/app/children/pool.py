@@ -1,4 +1,4 @@
-"""Starts child processes of one kind, replaces those that end, and stops them."""
+"""Starts child processes of one kind, restarts them when they exit, and stops them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _decode_values: Final = msgspec.msgpack.Decoder(Values).decode
 
 @dataclass(slots=True)
 class Child:
-    """One process. It is `serving` once it has said so, and `values` are its metrics."""
+    """A child process. `serving` is set when it reports readiness, and `values` holds its metrics."""
 
     address: str
     process: asyncio.subprocess.Process
@@ -32,7 +32,7 @@ class Child:
     values: Values = field(default_factory=dict)
 
     async def measure(self) -> None:
-        """Ask for `values`. Those of the last time stay if it does not answer soon."""
+        """Fetch the child's metrics into `values`, keeping the old ones on a timeout."""
         if self.serving:
             with suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(limits.METRICS_WAIT_S):
@@ -41,10 +41,10 @@ class Child:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """A kind of child process: `module` is run, and has `stopping_s` to end when it is told to.
+    """How to run a kind of child process: `module` is executed, and gets `stopping_s` to shut down.
 
-    `handlers` returns those for the messages of the process with an address. `ended` is called with its
-    address and, unless it was told to stop, a reason. `files` gives what a process inherits beside its link.
+    `handlers(address)` returns the handlers for a child's messages. `ended(address, reason)` is called when a
+    child exits, with an empty reason after a requested stop. `files` provides extra descriptors to inherit.
     """
 
     name: str
@@ -57,7 +57,7 @@ class Kind:
 
 
 class Pool:
-    """A number of processes of one kind. `children` has those that run, by address."""
+    """A fixed number of processes of one kind. `children` holds the running ones by address."""
 
     def __init__(self, kind: Kind, count: int) -> None:
         self.children: dict[str, Child] = {}
@@ -78,15 +78,15 @@ class Pool:
         await self._reached(self._launched)
 
     async def serving(self) -> bool:
-        """Wait until a process serves; False if none can start."""
+        """Wait until a child is ready. Return False if the children fail to start."""
         return await self._reached(self._ready)
 
     async def ended(self) -> None:
-        """Return when no process can run any more."""
+        """Wait until the pool has stopped restarting all of its children."""
         await asyncio.wait(self._tasks)
 
     async def stop(self) -> None:
-        """Let them finish their work, and end them. Safe to call twice."""
+        """Stop the children gracefully, and kill them after the timeout. Safe to call twice."""
         self._stopping.set()
         children = list(self.children.values())
         for child in children:
@@ -95,25 +95,25 @@ class Pool:
             else:  # it has no work yet, and may wait for a setup that never comes
                 child.link.close()
         if children:
-            ends = [asyncio.create_task(child.process.wait()) for child in children]
-            await asyncio.wait(ends, timeout=self._kind.stopping_s)
+            exits = [asyncio.create_task(child.process.wait()) for child in children]
+            await asyncio.wait(exits, timeout=self._kind.stopping_s)
             for child in children:
                 if child.process.returncode is None:
                     child.process.kill()
-            await asyncio.gather(*ends)
+            await asyncio.gather(*exits)
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _reached(self, event: asyncio.Event) -> bool:
-        """Wait for an event; returns whether it came before a task ended."""
+        """Wait until the event is set or a supervising task ends, and return whether it is set."""
         waiting = asyncio.create_task(event.wait())
         await asyncio.wait([waiting, *self._tasks], return_when=asyncio.FIRST_COMPLETED)
         waiting.cancel()
         return event.is_set()
 
     async def _keep_running(self) -> None:
-        """Run a process, and another one whenever it ends."""
+        """Run one child, and restart it with backoff whenever it exits."""
         failures = 0
         while not self._stopping.is_set():
             child = await self._launch()
@@ -130,26 +130,26 @@ class Pool:
         kind = self._kind
         self._started += 1
         address = f"{kind.name}-{self._started}"
-        ours, theirs = socket.socketpair()
-        with theirs, kind.files() as inherited:
-            files = [theirs.fileno(), *inherited]
+        parent_socket, child_socket = socket.socketpair()
+        with child_socket, kind.files() as inherited:
+            files = [child_socket.fileno(), *inherited]
             process = await asyncio.create_subprocess_exec(
                 *(sys.executable, "-P", "-m", kind.module),
                 *map(str, files),
                 stdin=asyncio.subprocess.DEVNULL,
                 pass_fds=files,
                 env={**child_environment(), **kind.environment},
-                start_new_session=True,  # Ctrl-C is for this process, which then stops the other
+                start_new_session=True,  # Ctrl-C is for this process, which then stops the child
             )
-        ours.setblocking(False)
+        parent_socket.setblocking(False)
 
-        def serving(_: Any) -> None:
+        def on_serving(_: Any) -> None:
             child.serving = True
             self._ready.set()
 
-        link = Link({**kind.handlers(address), "serving": serving}, lambda: None)
+        link = Link({**kind.handlers(address), "serving": on_serving}, lambda: None)
         child = Child(address, process, link)
-        await asyncio.get_running_loop().create_connection(lambda: link, sock=ours)
+        await asyncio.get_running_loop().create_connection(lambda: link, sock=parent_socket)
         self.children[address] = child
         if len(self.children) == self._count:
             self._launched.set()

@@ -1,6 +1,6 @@
-"""HTTP in processes of its own, so that the platform on one machine uses more than one core.
+"""Serves HTTP in child processes, so that a single machine can use more than one core.
 
-The deciding process (`parent`) has the log, the ledger and the other stores. HTTP processes (`child`) receive
-requests, check and encrypt them, and answer. They read the ledger themselves, and reach everything else
-through a link (`app/children`). They share one listening socket.
+The main process (`parent`) owns the log, the ledger and the other stores. HTTP processes (`child`) share one
+listening socket, and validate, encrypt and respond to requests. They read the ledger directly, and reach
+everything else through a link to the main process (`app/children`).
 """

@@ -1,4 +1,4 @@
-"""An HTTP process, which the deciding process starts: it receives requests, checks them, and answers."""
+"""Entry point of an HTTP child process, which serves requests and forwards commands to the main process."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ from veltrix.ports.feed import Reply
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
 
 _Append = tuple[bytes, str, asyncio.Future[Appended]]
-"""A record's value and trace, and who waits for its position."""
+"""A record's value and trace context, and the future for its log position."""
 
 
 class FarLog:
-    """The log of the deciding process. What is appended in one step of the event loop goes there together."""
+    """Proxy for the main process's log. Appends of one event loop iteration are sent as a batch."""
 
     def __init__(self, link: Link, identity: LogIdentity) -> None:
         self._link = link
@@ -47,7 +47,6 @@ class FarLog:
 
     @property
     def identity(self) -> LogIdentity:
-        """Which log this is."""
         return self._identity
 
     async def append(self, partition: int, record: Record) -> Appended:
@@ -63,28 +62,30 @@ class FarLog:
         waiting, self._waiting = self._waiting, {}
         for partition, appends in waiting.items():
             for start in range(0, len(appends), limits.APPEND_BATCH_MAX):
-                part = appends[start : start + limits.APPEND_BATCH_MAX]
-                asked = self._link.ask("append", (partition, [(value, trace) for value, trace, _ in part]))
-                asked.add_done_callback(partial(_appended, partition, part))
+                batch = appends[start : start + limits.APPEND_BATCH_MAX]
+                response = self._link.ask(
+                    "append", (partition, [(value, trace) for value, trace, _ in batch])
+                )
+                response.add_done_callback(partial(_appended, partition, batch))
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(first offset, next offset to write) of a partition."""
-        first, after = await self._link.ask("bounds", partition)
-        return first, after
+        """Return the partition's first offset and its next offset to write."""
+        first, next_offset = await self._link.ask("bounds", partition)
+        return first, next_offset
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Records that the deciding process reads, for erasures and histories."""
-        found = await self._link.ask("read", (partition, offset, max_records, wait_s))
-        return [LogRecord(*each) for each in found]
+        """Read records through the main process, for erasures and histories."""
+        rows = await self._link.ask("read", (partition, offset, max_records, wait_s))
+        return [LogRecord(*row) for row in rows]
 
     async def close(self) -> None:
-        """It belongs to the other process."""
+        """Do nothing, because the main process owns the log."""
 
 
-def _appended(partition: int, appends: Sequence[_Append], asked: asyncio.Future[Any]) -> None:
-    """Tell those who appended these records together."""
-    error = asked.exception()
-    first, append_ms = (0, 0) if error is not None else asked.result()
+def _appended(partition: int, appends: Sequence[_Append], response: asyncio.Future[Any]) -> None:
+    """Complete the futures of a batch of appends with their offsets, or with the error."""
+    error = response.exception()
+    first, append_ms = (0, 0) if error is not None else response.result()
     for offset, (_, _, done) in enumerate(appends, first):
         if done.done():
             continue
@@ -95,7 +96,7 @@ def _appended(partition: int, appends: Sequence[_Append], asked: asyncio.Future[
 
 
 class FarReplies:
-    """Receives replies from the deciding process."""
+    """Receives replies to commands from the main process."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -106,7 +107,7 @@ class FarReplies:
         self._receive(replies)
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
-        """Nothing is decided here."""
+        """Do nothing, because only the main process sends replies."""
 
     def listen(self, receive: Callable[[Sequence[Reply]], None]) -> None:
         """Hand every reply to `receive` from now on."""
@@ -114,7 +115,7 @@ class FarReplies:
 
 
 class _HttpProcess:
-    """The process while it runs."""
+    """The state and main loop of an HTTP child process."""
 
     def __init__(self, listeners: Sequence[socket.socket], times: SharedTimes) -> None:
         self._listeners = listeners
@@ -127,7 +128,7 @@ class _HttpProcess:
         self._stop = asyncio.Event()
 
     async def run(self, connection: int) -> None:
-        """Serve until the deciding process says stop, or ends."""
+        """Serve until the main process requests a stop or exits."""
         facts = Incoming()
         handlers: dict[str, Handler] = {
             "replies": lambda content: self._replies.receive(facts.replies(content)),
@@ -178,8 +179,8 @@ class _HttpProcess:
         self._halted.update(status.halted)
 
 
-async def _unpickled(asked: asyncio.Future[Any]) -> Any:
-    return unpickled(await asked)
+async def _unpickled(response: asyncio.Future[Any]) -> Any:
+    return unpickled(await response)
 
 
 async def _ports(
@@ -193,7 +194,7 @@ async def _ports(
     journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
     stack.push_async_callback(journal.close)
 
-    def far(name: str) -> Any:
+    def remote(name: str) -> Any:
         return Far(link, name)
 
     return RegistrationPorts(
@@ -202,13 +203,13 @@ async def _ports(
         vault=vault,
         feed=feed,
         replies=replies,
-        access=far("access"),
+        access=remote("access"),
         documents=documents,
         journal=journal,
-        members=far("members"),
-        notification_settings=far("notification_settings"),
-        deliveries=far("deliveries"),
-        people=far("people"),
+        members=remote("members"),
+        notification_settings=remote("notification_settings"),
+        deliveries=remote("deliveries"),
+        people=remote("people"),
         clock=clock,
         entropy=SystemEntropy(),
         signer=signer_of(config),
@@ -216,20 +217,19 @@ async def _ports(
 
 
 def _share_of(config: Config, processes: int) -> Config:
-    """The configuration with this process's share of the limits for the whole platform."""
+    """Return the configuration with the platform-wide limits divided among the processes."""
     http = config.http
-    held, streams = (-(-most // processes) for most in (http.held_requests_max, http.streams_max))
+    held, streams = (-(-total // processes) for total in (http.held_requests_max, http.streams_max))
     return replace(config, http=replace(http, held_requests_max=held, streams_max=streams))
 
 
 def main() -> None:
-    """Run with the numbers of inherited files: the connection to the deciding process, what rate limits
-    share, and the listening sockets."""
+    """Run the process. Arguments are file descriptors: parent link, rate limit memory, then listeners."""
     connection, times, *listeners = map(int, sys.argv[1:])
     raise_file_limit()
 
     async def run() -> None:
-        process = _HttpProcess([inherited(each) for each in listeners], SharedTimes(times))
+        process = _HttpProcess([inherited(descriptor) for descriptor in listeners], SharedTimes(times))
         await process.run(connection)
 
     run_on_fast_loop(run())

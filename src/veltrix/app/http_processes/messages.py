@@ -1,4 +1,4 @@
-"""What the deciding process tells HTTP processes."""
+"""Messages from the main process to its HTTP child processes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from veltrix.ports.log import LogIdentity
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What HTTP processes need to know about the deciding process."""
+    """The health of the main process. `halted` maps each halted partition to the reason."""
 
     halted: Mapping[int, str]
     log_problem: str
@@ -21,7 +21,7 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """What an HTTP process needs to start. Replies go to `address`. `share`: of so many."""
+    """Startup data of an HTTP process. `address` is its reply address; `share` counts the HTTP processes."""
 
     config: Config
     port: int

@@ -1,4 +1,4 @@
-"""Runs HTTP processes from the deciding process: starts them and answers them."""
+"""Starts the HTTP child processes from the main process, and handles their remote calls."""
 
 from __future__ import annotations
 
@@ -43,9 +43,9 @@ _MODULE: Final = "veltrix.app.http_processes.child"
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """What the deciding process offers. `addresses` are where replies go.
+    """The main process's resources that HTTP processes use. `addresses` routes replies to them.
 
-    `append_all` appends some records to the log, and returns the position of the first one.
+    `append_all` appends records to the log, and returns the position of the first one.
     """
 
     config: Config
@@ -66,28 +66,28 @@ class OpenCommands:
     _most_s: float = float("-inf")
 
     def add(self, now_s: float, count: int = 1) -> None:
-        """So many commands have come."""
+        """Count newly received commands."""
         self._count += count
         if self._count >= self._most or now_s - self._most_s > _BUSY_S:
             self._most, self._most_s = self._count, now_s
 
     def remove(self, count: int) -> None:
-        """So many have a reply."""
+        """Subtract commands that have received a reply."""
         self._count = max(0, self._count - count)
 
     def most(self, now_s: float) -> int:
-        """How many were open at once in the last half second.
+        """Return the peak number of open commands in the last half second.
 
-        Commands come in groups, and in between the process works on other requests. After so long without a
-        command, nobody waits, even if a reply was lost.
+        Commands arrive in bursts, so the current count would understate the load. The peak expires, so a lost
+        reply does not make an idle process look busy.
         """
         return self._most if now_s - self._most_s <= _BUSY_S else 0
 
 
 class HttpProcesses:
-    """A number of processes that serve HTTP on one listening socket.
+    """A pool of processes that serve HTTP on one listening socket.
 
-    If there is a process for `notices`, it is launched with them, and shares their facts and page of metrics.
+    The optional `notices` process is launched with them, receives the same facts and joins their metrics.
     """
 
     def __init__(
@@ -112,31 +112,31 @@ class HttpProcesses:
         if self.notices is not None:
             await self.notices.pool.launch()
 
-    def offer(self, served: Served) -> None:
-        """Let them begin."""
-        self._served.set_result(served)
+    def offer(self, resources: Served) -> None:
+        """Provide the resources that the children are waiting for, and start sending facts and status."""
+        self._served.set_result(resources)
         self._tasks = [
-            asyncio.create_task(self._publish(served.ports.feed), name="http-processes/facts"),
-            asyncio.create_task(self._tell_status(served), name="http-processes/status"),
+            asyncio.create_task(self._publish(resources.ports.feed), name="http-processes/facts"),
+            asyncio.create_task(self._tell_status(resources), name="http-processes/status"),
         ]
 
     @property
     def held(self) -> int:
-        """About how many requests wait for a decision."""
+        """The approximate number of requests that are waiting for a decision."""
         now_s = time.monotonic()
         return sum(commands.most(now_s) for commands in self._commands.values())
 
     async def start(self) -> None:
-        """Return once requests are answered. Raises `Unavailable` if no process can start."""
+        """Wait until a child serves requests. Raises `Unavailable` if none can start."""
         if not await self._pool.serving():
             raise Unavailable("no HTTP process can start; see the log")
 
     async def ended(self) -> None:
-        """Return when no process can run any more."""
+        """Wait until the pool has stopped restarting its processes."""
         await self._pool.ended()
 
     async def stop(self) -> None:
-        """Let them answer what waits, and end them. Safe to call twice."""
+        """Stop the children after they finish their pending requests. Safe to call twice."""
         await self._pool.stop()
         for task in self._tasks:
             task.cancel()
@@ -148,9 +148,9 @@ class HttpProcesses:
     @contextmanager
     def _files(self) -> Iterator[Sequence[int]]:
         shared = self._times, self._listener.fileno()
-        own = listen_beside(self._listener) if self._count > 1 else None
-        with own or nullcontext():  # nobody else keeps it, so that it ends with the process
-            yield shared if own is None else (*shared, own.fileno())
+        extra_listener = listen_beside(self._listener) if self._count > 1 else None
+        with extra_listener or nullcontext():  # close our copy, so that it closes with the child
+            yield shared if extra_listener is None else (*shared, extra_listener.fileno())
 
     def _ended(self, address: str, reason: str) -> None:
         self._commands.pop(address, None)
@@ -160,7 +160,6 @@ class HttpProcesses:
             _log.error("http_process_ended", member=address, reason=reason)
 
     def _senders(self) -> list[Child]:
-        """The process for notices, while one runs."""
         return [] if self.notices is None else list(self.notices.pool.children.values())
 
     def _all(self) -> list[Child]:
@@ -170,28 +169,30 @@ class HttpProcesses:
         commands = self._commands[address] = OpenCommands()
 
         async def setup(_: Any) -> bytes:
-            served = await asyncio.shield(self._served)
-            replies = MemoryReplies(address, served.addresses)
-            replies.listen(lambda found: self._reply(address, found))
-            log = served.ports.log.identity
-            return pickled(Setup(served.config, served.port, log, address, self._count, served.status()))
+            resources = await asyncio.shield(self._served)
+            replies = MemoryReplies(address, resources.addresses)
+            replies.listen(lambda batch: self._reply(address, batch))
+            log = resources.ports.log.identity
+            return pickled(
+                Setup(resources.config, resources.port, log, address, self._count, resources.status())
+            )
 
         async def append(value: Sequence[Any]) -> tuple[int, int]:
-            partition, said = value
-            commands.add(time.monotonic(), len(said))
-            records = [Record(command, trace, address) for command, trace in said]
+            partition, items = value
+            commands.add(time.monotonic(), len(items))
+            records = [Record(command, trace, address) for command, trace in items]
             appended = await self._served.result().append_all(partition, records)
             return appended.offset, appended.append_ms
 
         async def bounds(partition: int) -> tuple[int, int]:
             return await self._served.result().ports.log.bounds(partition)
 
-        async def read(place: Sequence[Any]) -> list[tuple[Any, ...]]:
-            return [astuple(each) for each in await self._served.result().ports.log.read(*place)]
+        async def read(arguments: Sequence[Any]) -> list[tuple[Any, ...]]:
+            return [astuple(record) for record in await self._served.result().ports.log.read(*arguments)]
 
         async def call(content: bytes) -> bytes:
-            answer: bytes = await call_near(self._served.result().ports, content)
-            return answer
+            result: bytes = await call_near(self._served.result().ports, content)
+            return result
 
         def hot_events(_: Any) -> bytes:
             return pickled(self._served.result().metrics.hot.document(limits.HOT_EVENTS_SHOWN))
@@ -213,27 +214,27 @@ class HttpProcesses:
             child.link.tell("replies", self._facts.replies(address, replies))
 
     async def _publish(self, feed: Feed) -> None:
-        """Pass published facts on. A process that reads slowly misses some, and notices the gap."""
+        """Forward published facts to the children. A slow child is skipped, and later notices the gap."""
         async for batch in feed.subscribe():
             for child in self._senders():
                 if child.link.unsent_bytes < _UNSENT_MAX_BYTES:
                     child.link.tell("held", self.held)
-            reading = [child for child in self._all() if child.link.unsent_bytes < _UNSENT_MAX_BYTES]
-            contents = self._facts.published(batch, [child.address for child in reading])
-            for child, content in zip(reading, contents, strict=True):
+            recipients = [child for child in self._all() if child.link.unsent_bytes < _UNSENT_MAX_BYTES]
+            contents = self._facts.published(batch, [child.address for child in recipients])
+            for child, content in zip(recipients, contents, strict=True):
                 child.link.tell("facts", content)
 
-    async def _tell_status(self, served: Served) -> None:
+    async def _tell_status(self, resources: Served) -> None:
         while True:
             await asyncio.sleep(_STATUS_S)
-            content = pickled(served.status())
+            content = pickled(resources.status())
             for child in self._pool.children.values():
                 child.link.tell("status", content)
 
     async def _metrics(self, accept: str) -> tuple[bytes, str]:
         """The metrics of all processes, added up."""
-        served = self._served.result()
+        resources = self._served.result()
         await asyncio.gather(*(child.measure() for child in self._all()))
         if self._page is None:
-            self._page = MergedPage(served.metrics, lambda: [child.process.pid for child in self._all()])
+            self._page = MergedPage(resources.metrics, lambda: [child.process.pid for child in self._all()])
         return self._page.render(accept, {child.address: child.values for child in self._all()})

@@ -1,6 +1,6 @@
-"""Times by client address in memory that several processes share, so that rate limits hold for all of them.
+"""A shared-memory table of timestamps by client address, so that rate limits apply across processes.
 
-There are no locks: of two requests that two processes count in the same microsecond, one may get lost.
+There are no locks: if two processes count a request in the same microsecond, one update may be lost.
 """
 
 from __future__ import annotations
@@ -14,62 +14,59 @@ from typing import Final
 from veltrix.domain import limits
 
 _PLACES: Final = 8
-"""Places that a key may be in."""
+"""The number of slots in which a given key can be stored."""
 _GROUPS: Final = 1 << (limits.RATE_ADDRESSES_MAX // _PLACES).bit_length()
 _SIZE: Final = _GROUPS * _PLACES * 8
 
 
 class SharedTimes:
-    """A time by key. When a key's places are taken, it replaces the one with the earliest time.
+    """A fixed-size hash table of timestamps. A full bucket evicts its earliest timestamp.
 
-    All processes must have the same PYTHONHASHSEED, which keeps clients from choosing keys that collide.
+    All processes must share one random PYTHONHASHSEED, which keeps clients from choosing colliding keys.
     """
 
     def __init__(self, file: int) -> None:
         self._memory = mmap.mmap(file, 2 * _SIZE)
-        whole = memoryview(self._memory)
-        self._keys = whole[:_SIZE].cast("q")
-        self._times = whole[_SIZE:].cast("d")
+        view = memoryview(self._memory)
+        self._keys = view[:_SIZE].cast("q")
+        self._times = view[_SIZE:].cast("d")
 
     def get(self, key: str, default: float) -> float:
-        """The time of a key."""
-        number = hash(key) or 1
-        first = (number % _GROUPS) * _PLACES
-        for place in range(first, first + _PLACES):
-            if self._keys[place] == number:
-                return self._times[place]
+        key_hash = hash(key) or 1
+        first = (key_hash % _GROUPS) * _PLACES
+        for slot in range(first, first + _PLACES):
+            if self._keys[slot] == key_hash:
+                return self._times[slot]
         return default
 
     def put(self, key: str, time_s: float) -> None:
-        """Set the time of a key."""
-        number = hash(key) or 1
-        first = (number % _GROUPS) * _PLACES
-        found = first
-        for place in range(first, first + _PLACES):
-            if self._keys[place] == number:
-                found = place
+        key_hash = hash(key) or 1
+        first = (key_hash % _GROUPS) * _PLACES
+        target = first
+        for slot in range(first, first + _PLACES):
+            if self._keys[slot] == key_hash:
+                target = slot
                 break
-            if self._times[place] < self._times[found]:
-                found = place
-        self._keys[found] = number
-        self._times[found] = time_s
+            if self._times[slot] < self._times[target]:
+                target = slot
+        self._keys[target] = key_hash
+        self._times[target] = time_s
 
     def later_than(self, time_s: float) -> int:
-        """How many keys have a later time."""
-        return sum(each > time_s for each in self._times)
+        """Count the keys whose timestamp is after `time_s`."""
+        return sum(stored_s > time_s for stored_s in self._times)
 
 
 def shared_file(directory: Path) -> int:
-    """A file without a name that holds the times. Processes inherit it.
+    """Create the anonymous file behind `SharedTimes`, and return its descriptor for children to inherit.
 
-    It is in memory, or has its space from the start: writing to memory that a full disk cannot take ends a
-    process.
+    The file is in memory or preallocated, because writing to a sparse mapping on a full disk kills a process.
     """
     if hasattr(os, "memfd_create"):
         file = os.memfd_create("veltrix-rate-limits")
         os.ftruncate(file, 2 * _SIZE)
         return file
-    with tempfile.TemporaryFile(dir=directory) as made:
-        made.write(bytes(2 * _SIZE))
-        made.flush()
-        return os.dup(made.fileno())
+    with tempfile.TemporaryFile(dir=directory) as temporary:
+        temporary.write(bytes(2 * _SIZE))
+        temporary.flush()
+        return os.dup(temporary.fileno())

@@ -1,5 +1,5 @@
-"""Notification in a process of its own, so that mails and webhooks take no time from deciding.
+"""Runs the notification service in a child process, so that mail and webhooks do not slow decisions.
 
-It is the only one that writes `notices.db`. Facts reach it as they reach notification in a cluster: at best
-effort, and else from the ledger. So it can be killed at any time.
+Only this process writes `notices.db`. As in a cluster, it receives facts on a best-effort basis and reads
+missed ones from the ledger, so it can be killed at any time.
 """

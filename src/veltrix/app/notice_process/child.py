@@ -1,4 +1,4 @@
-"""The process of notification, which the deciding process starts."""
+"""Entry point of the notification child process of `veltrix serve`."""
 
 from __future__ import annotations
 
@@ -28,22 +28,24 @@ _HELD_S: Final = 0.5
 
 @dataclass(slots=True)
 class Held:
-    """How many requests wait for a decision. That comes with all facts, so without facts nobody waits."""
+    """The number of requests waiting for a decision, as last reported by the main process.
+
+    Every batch of facts comes with a report, so a stale count means that no request is waiting.
+    """
 
     _count: int = 0
     _told_s: float = float("-inf")
 
     def tell(self, count: int, now_s: float) -> None:
-        """So many wait now."""
         self._count, self._told_s = count, now_s
 
     def count(self, now_s: float) -> int:
-        """How many wait, as far as this process knows."""
+        """Return the last reported count, or 0 if it is stale."""
         return self._count if now_s - self._told_s <= _HELD_S else 0
 
 
 async def _run(connection: int) -> None:
-    """Plan and send until the deciding process says stop, or ends."""
+    """Plan and send notices until the main process requests a stop or exits."""
     clock, entropy = SystemClock(), SystemEntropy()
     metrics, feed, facts, held = embedded_metrics(clock), MemoryFeed(), Incoming(), Held()
     stop = asyncio.Event()
@@ -55,7 +57,7 @@ async def _run(connection: int) -> None:
     config, port = unpickled(await link.ask("setup", None))
     configure(config.logging.level, config.logging.format, sys.stderr)
 
-    def far(name: str) -> Any:
+    def remote(name: str) -> Any:
         return Far(link, name)
 
     async with AsyncExitStack() as stack:
@@ -65,7 +67,7 @@ async def _run(connection: int) -> None:
         notices = await SqliteNotices.open(config.data.directory / "notices.db", clock=clock)
         stack.push_async_callback(notices.close)
         ports = NoticePorts(
-            *(notices, ledger, feed, vault, far("documents"), far("notification_settings"), channel),
+            *(notices, ledger, feed, vault, remote("documents"), remote("notification_settings"), channel),
             *(clock, entropy, signer_of(config)),
         )
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
@@ -80,7 +82,7 @@ async def _run(connection: int) -> None:
 
 
 def main() -> None:
-    """Run with the number of the inherited connection to the deciding process."""
+    """Run the process. The only argument is the file descriptor of the link to the main process."""
     raise_file_limit()
     run_on_fast_loop(_run(int(sys.argv[1])))
 

@@ -1,4 +1,4 @@
-"""Runs the process of notification from the deciding process."""
+"""Starts and stops the notification child process from the main process of `veltrix serve`."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 _log = get_logger("notification")
 
 _STOPPING_S: Final = 2 * (limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
-"""As long as the service may take to stop planning, and then sending."""
+"""The longest time that the service may need to stop planning and then stop sending."""
 
 
 class NoticeProcess:
-    """The process that plans and sends notices. HTTP processes and it get their facts together."""
+    """Handle for the child that plans and sends notices. `HttpProcesses` forwards facts to it."""
 
     def __init__(self) -> None:
         module = "veltrix.app.notice_process.child"
@@ -33,17 +33,17 @@ class NoticeProcess:
         self._started = asyncio.Event()
 
     def offer(self, config: Config, port: int, ports: RegistrationPorts) -> None:
-        """Tell what it will work on."""
+        """Provide the configuration and the ports that the child will use."""
         self._setup, self._ports = pickled((config, port)), ports
 
     async def start(self) -> None:
-        """Let it begin; before, it reads no key. Raises `Unavailable` if it cannot start."""
+        """Let the child start working; until then it reads no vault keys. Raises `Unavailable` on failure."""
         self._started.set()
         if not await self.pool.serving():
             raise Unavailable("the process for notices cannot start; see the log")
 
     async def stop(self) -> None:
-        """Let it finish what is being sent, and end it. Safe to call twice."""
+        """Stop the child after its current deliveries. Safe to call twice."""
         await self.pool.stop()
 
     def _handlers(self, _address: str) -> Mapping[str, Handler]:

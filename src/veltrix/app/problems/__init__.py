@@ -1,1 +1,1 @@
-"""Finds the problems that an operator must hear of, and sends alerts about them."""
+"""Detects operational problems, and alerts the operator."""

@@ -1,4 +1,4 @@
-"""Tells the operator once when a problem begins, and once when it ends."""
+"""Alerts the operator once when a problem begins, and once when it is resolved."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ MANUAL_PAGES: Final = {
 
 @dataclass(slots=True)
 class OperatorAlerts:
-    """A crash right after sending repeats that message."""
+    """Sends alerts and heartbeats in periodic rounds. A crash right after sending can repeat an alert."""
 
     monitor: ProblemMonitor
     destinations: Mapping[str, Send]
@@ -44,13 +44,13 @@ class OperatorAlerts:
     store: AnnouncedStore
     base_url: str
     _rounds: list[dict[str, Diagnosis]] = field(default_factory=list)
-    """The problems of the last rounds. A problem begins when all have it, and ends when none has it."""
+    """The problems seen in recent rounds. A problem opens when seen in all of them, and ends when in none."""
     _open: dict[str, Diagnosis] = field(default_factory=dict)
     _stored: Announced | None = None
     _announced: Announced = field(default_factory=dict)
 
     async def run_when_elected(self, coordinator: Coordinator) -> None:
-        """Of a cluster's processes, one sends at a time."""
+        """Send alerts while holding the "alerts" lease, so that only one process of a cluster sends them."""
         while True:
             with suppress(PortError):  # failures of engines are reported elsewhere
                 grant = await coordinator.acquire("alerts")
@@ -72,7 +72,10 @@ class OperatorAlerts:
             await asyncio.sleep(limits.ALERT_INTERVAL_S)
 
     async def round(self) -> None:
-        """The heartbeat is withheld while no destination takes an alert, so that its service raises one."""
+        """Send pending alerts, and then the heartbeat.
+
+        If every destination fails, the heartbeat is skipped, so that the heartbeat service raises the alarm.
+        """
         self._observe()
         if self._stored is None:
             with suppress(PortError, OSError):  # an alert may be about this store
@@ -103,7 +106,7 @@ class OperatorAlerts:
         )
 
     async def _inform(self, name: str) -> bool:
-        """Send a destination what it has not heard, in one message. Returns whether it is up to date."""
+        """Send new and resolved problems to a destination in one message. Return whether it is up to date."""
         announced = self._announced.get(name, [])
         known = set(map(_identity, announced))
         begun = [problem for key, problem in self._open.items() if key not in known]
@@ -130,5 +133,5 @@ class OperatorAlerts:
 
 
 def _identity(problem: Diagnosis) -> str:
-    """What stays the same while a problem lasts. One organizer's account must not hide another's."""
+    """Return a problem's deduplication key. Mail and payment problems are distinct for each account."""
     return problem.subject if problem.check in (ProblemKind.MAIL, ProblemKind.PAYMENTS) else problem.check

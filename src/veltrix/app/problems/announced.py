@@ -1,4 +1,4 @@
-"""Remembers which problems the operator has heard of, so that a restart repeats no alert."""
+"""Stores which problems have been alerted, so that a restart does not repeat alerts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Announced: TypeAlias = dict[str, list[Diagnosis]]
 
 @dataclass(frozen=True, slots=True)
 class AnnouncedFile:
-    """For one machine. A file outlasts a damaged database and its restore."""
+    """Stores sent alerts in a file on a single machine, where they survive database damage and restores."""
 
     path: Path
 
@@ -39,7 +39,7 @@ class AnnouncedFile:
 
 @dataclass(frozen=True, slots=True)
 class AnnouncedRecord:
-    """For a cluster, where another process may take over."""
+    """Stores sent alerts in a cluster's database, so that another process can take over."""
 
     records: RecordStore[Announced]
     clock: Clock

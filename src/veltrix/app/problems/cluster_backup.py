@@ -45,7 +45,7 @@ def backup_checks(config: Config, ledger: Tables, vault: Tables) -> Checks:
                 )
 
     async def check_age() -> AsyncIterator[Diagnosis]:
-        """A new cluster has as long for its first backup as for each later one."""
+        """Report an old or missing backup. A new cluster gets the same time limit for its first backup."""
         ((backup_age_s, data_age_s, is_archiving),) = await ledger.read(_AGES)
         if backup_age_s is not None and backup_age_s > limits.BACKUP_OLD_S:
             problem = f"the latest backup is old: {backup_age_s / 86_400:.0f} days"

@@ -25,7 +25,7 @@ Send: TypeAlias = Callable[[str, str], Awaitable[None]]
 
 
 def alert_destinations(config: Config) -> dict[str, Send]:
-    """By the name of their setting."""
+    """Return the send function of each configured alert destination, keyed by its setting's name."""
     destinations: dict[str, Send] = {}
     if config.alerts.chat_url:
         destinations["alerts.chat_url"] = partial(_send_to_chat, config, config.alerts.chat_url)
@@ -68,7 +68,7 @@ def _address(mailbox: str) -> str:
 
 
 async def _request(config: Config, method: str, url: Secret, body: bytes, headers: Mapping[str, str]) -> None:
-    """The URL is the operator's own, so it may be in a private network. Errors do not repeat it."""
+    """Send an HTTP request to an operator's URL, which may be private. Errors omit the secret URL."""
     import httpx2  # takes long to import
 
     try:

@@ -19,7 +19,10 @@ Checks: TypeAlias = Mapping[ProblemKind, Callable[[], AsyncIterator[Diagnosis]]]
 
 
 class ProblemMonitor:
-    """`diagnose_process` returns the problems that the process knows without a check."""
+    """Runs checks periodically and keeps their results.
+
+    `diagnose_process` adds the problems that the process already knows without a check.
+    """
 
     def __init__(self, checks: Checks, diagnose_process: Callable[[], Iterable[Diagnosis]]) -> None:
         self._checks = checks

@@ -28,7 +28,7 @@ _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 async def check_mail(
     deliveries: Deliveries, clock: Clock, budget: MailBudget = UNLIMITED
 ) -> AsyncIterator[Diagnosis]:
-    """Queues of mail that do not move. Answers of organizers' servers are not repeated."""
+    """Report held, delayed or failing mail, without quoting the responses of organizers' mail servers."""
     failing = {
         target.name: target for target in await deliveries.targets() if target.state is not TargetState.CLOSED
     }
@@ -77,7 +77,10 @@ async def check_work(stalls: Stalls, clock: Clock) -> AsyncIterator[Diagnosis]:
 
 
 class PaymentCheck:
-    """Providers limit requests, so an account is only tried from a failed checkout until it works again."""
+    """Reports unreachable payment providers and rejected API keys.
+
+    Providers have rate limits, so an account is probed only after a failed checkout, until it works again.
+    """
 
     def __init__(
         self,
@@ -121,7 +124,7 @@ class PaymentCheck:
                 self._worked_ms[organizer] = now_ms
 
     async def _has_failed_checkout(self, organizer: str) -> bool:
-        """Whether a payment that began after the last successful try was refused or is still not open."""
+        """Return whether a checkout since the last successful probe was refused or is overdue to open."""
         late_ms = self._clock.now_ms() - limits.CHECKOUT_OVERDUE_MS
         return any(
             payment.value.problem

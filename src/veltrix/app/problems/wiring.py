@@ -30,7 +30,7 @@ def operator_alerts(
     stack: AsyncExitStack,
     cluster_checks: Checks | None = None,
 ) -> OperatorAlerts:
-    """The caller runs the alerts and their monitor."""
+    """Build the operator alerts. The caller must run both the result and its `monitor`."""
     documents, signer, entropy, clock = ports.documents, ports.signer, ports.entropy, ports.clock
     providers = payment_providers_of(config)
     for provider in providers.values():

@@ -1,4 +1,7 @@
-"""Begins a generation after a restore, and retires a server whose replica has a newer one."""
+"""Keeps an old server from running after a restored server has taken over its replica.
+
+Each restore begins a new generation. A server that finds a newer generation in the replica retires.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,11 @@ class Retired(Mismatch):
 
 
 class Retirement(msgspec.Struct):
-    """The successor has this server's data until the log time `until_ms`. `alerted` are names of settings."""
+    """The marker file of a superseded server.
+
+    The successor has this server's data up to the log time `until_ms`. `alerted` lists the alert destinations
+    that were notified, by setting name.
+    """
 
     until_ms: int
     alerted: list[str] = []
@@ -55,7 +62,7 @@ def begin_generation(directory: Path, inherited_ms: int) -> None:
 
 
 def is_retired(config: Config) -> bool:
-    return not config.clustered and os.path.isfile(config.data.directory / _MARKER)  # noqa: PTH113 - a Path raises an error in a directory that is closed to this user
+    return not config.clustered and os.path.isfile(config.data.directory / _MARKER)  # noqa: PTH113 - Path.is_file raises PermissionError
 
 
 def refuse_retired(data: DataDirectory) -> None:

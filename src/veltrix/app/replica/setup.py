@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError
 
 REPLICATED: Final = (VAULT, *SIDE_DATABASES, "ledger.db", LOG)
-"""Journal and coordinator are rebuilt."""
+"""The replicated databases. The journal and the coordinator are rebuilt after a restore instead."""
 
 
 def replica_of(config: Config) -> Replica:
@@ -38,7 +38,10 @@ def refuse_empty_machine(data: DataDirectory, replica: Replica) -> None:
 
 
 def checked_replica(config: Config) -> Replica:
-    """Raises `Superseded`, or `Mismatch` if the machine needs a restore or the master key is not saved."""
+    """Return the configured replica, after checking that this server may start with it.
+
+    Raises `Superseded`, or `Mismatch` if the machine needs a restore or the master key is not saved.
+    """
     replica, data = replica_of(config), DataDirectory.of(config)
     refuse_empty_machine(data, replica)
     with suppress(PortError):  # the replicator reports these errors, and sales continue

@@ -1,4 +1,4 @@
-"""Stamps and replicates the databases while `veltrix serve` runs."""
+"""Replicates the databases while `veltrix serve` runs, and writes the stamps that reveal outdated files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _log = get_logger("storage")
 
 @asynccontextmanager
 async def upkeep(directory: Path, replica: Replica | None) -> AsyncIterator[None]:
-    """The databases must exist. Writes within the block reach the replica before it ends.
+    """Stamp and replicate the existing databases during the block, with a final upload on exit.
 
     If another server takes the replica over, the block is cancelled, and `Superseded` is raised.
     """

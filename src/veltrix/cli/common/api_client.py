@@ -31,21 +31,23 @@ def ask(method: str, path: str, url: str, key: str, body: Any = None) -> Any:
     """Send a request and return the JSON response, or None. Raises `Failure` with the platform's error."""
     import json
 
-    with _answered(method, path, url, key, body) as answer:
-        raw = answer.read()
+    with _answered(method, path, url, key, body) as response:
+        raw = response.read()
     return json.loads(raw) if raw else None
 
 
 def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
-    """The JSON lines of an answer as they come. Raises `Failure`, also if the last one is missing, which says
-    that the answer is `complete`."""
+    """Yield the JSON lines of a response as they arrive.
+
+    Raises `Failure` on an error, or if the last line does not mark the response as `complete`.
+    """
     import json
 
     from veltrix.cli.common.failures import Failure
 
     complete = False
-    with _answered("GET", path, url, key, None) as answer:
-        for raw in answer:
+    with _answered("GET", path, url, key, None) as response:
+        for raw in response:
             line = json.loads(raw)
             complete = bool(line.get("complete"))
             yield line
@@ -55,7 +57,7 @@ def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
 
 @contextmanager
 def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator[IO[bytes]]:
-    """The response to a request. Raises `Failure`."""
+    """Send a request and yield the response body as a stream. Raises `Failure`."""
     import json
     import urllib.error
     import urllib.parse
@@ -76,8 +78,8 @@ def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(f"{base}{path}", data, headers, method=method)  # noqa: S310 - checked
     try:
-        with urllib.request.urlopen(request, timeout=_TIMEOUT_S) as answer:  # noqa: S310 - checked above
-            yield answer
+        with urllib.request.urlopen(request, timeout=_TIMEOUT_S) as response:  # noqa: S310 - checked above
+            yield response
     except urllib.error.HTTPError as error:
         with error:
             raise _refused(error.code, error.read()) from None
@@ -86,7 +88,6 @@ def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator
 
 
 def _refused(status: int, raw: bytes) -> Exception:
-    """Convert an error response."""
     import json
 
     from veltrix.cli.common.failures import Failure
@@ -94,9 +95,11 @@ def _refused(status: int, raw: bytes) -> Exception:
     try:
         problem = json.loads(raw)
         errors = problem.get("errors", [])
-        told = [f"{each['field'].removeprefix('query:').strip('/')}: {each['fault']}" for each in errors]
-        told = told or [f"{problem['title']}. {problem.get('detail', '')}".strip()]
-        remedies = [each["remedy"] for each in errors]
+        messages = [
+            f"{error['field'].removeprefix('query:').strip('/')}: {error['fault']}" for error in errors
+        ]
+        messages = messages or [f"{problem['title']}. {problem.get('detail', '')}".strip()]
+        remedies = [error["remedy"] for error in errors]
     except (ValueError, KeyError, TypeError, AttributeError):
         return Failure(f"the platform answered {status}", "check --url", ExitCode.NEGATIVE)
-    return Failure("; ".join(told), "; ".join(filter(None, remedies)), ExitCode.NEGATIVE)
+    return Failure("; ".join(messages), "; ".join(filter(None, remedies)), ExitCode.NEGATIVE)

@@ -77,7 +77,7 @@ NAME_THE_DATA: Final = "set the data directory with --data, or a configuration f
 
 
 def no_data(directory: Path, name: str) -> Failure:
-    """The error for a missing file, or for a directory without data, or with a part of a backup."""
+    """Return the error for the missing file `name`: a partial restore, a lost file or an empty directory."""
     from veltrix.app.data_directory import DataDirectory
     from veltrix.ports.errors import Mismatch
 
@@ -87,17 +87,17 @@ def no_data(directory: Path, name: str) -> Failure:
     except Mismatch as error:
         return Failure(str(error), "", ExitCode.USAGE)
     if data.log.is_file() or (directory / "ledger.db").is_file():
-        again = data.command("restore", *([] if data.log.is_file() else ["--new-log"]))
+        restore_command = data.command("restore", *([] if data.log.is_file() else ["--new-log"]))
         return Failure(
             f"{name} is missing in {directory}",
-            f"put it back from a backup; if it is lost, run: {again}",
+            f"put it back from a backup; if it is lost, run: {restore_command}",
             ExitCode.USAGE,
         )
     return Failure(f"there is no data in {directory}", NAME_THE_DATA, ExitCode.USAGE)
 
 
 def explain(error: BaseException) -> Failure | None:
-    """Convert a known error; None for unexpected ones."""
+    """Convert a known error to a `Failure`. Return None for an unexpected one."""
     if isinstance(error, Failure):
         return error
     if isinstance(error, MemoryError) or str(error).endswith(_NO_MEMORY_SAID):
@@ -124,7 +124,7 @@ def _of_ours(error: BaseException) -> Failure | None:
         known = None if "; " in text or ". " in text else _of_database(text)
         if known is None:
             return Failure(text)
-        return Failure(text if ": " in text else known.message, known.remedy)  # drivers know no remedy
+        return Failure(text if ": " in text else known.message, known.remedy)  # driver errors lack a remedy
     return None
 
 
@@ -227,6 +227,6 @@ def tell_crash(error: BaseException, arguments: list[str]) -> None:
 
 
 class Wanted:
-    """Settings of the configuration for errors."""
+    """Process-wide options for printing errors, set from the configuration."""
 
     tracebacks: bool = False

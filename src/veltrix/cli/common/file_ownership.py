@@ -1,6 +1,6 @@
-"""Gives files that root made in a data directory to the user whose directory it is.
+"""Transfers files that root created in a data directory to the directory's owner.
 
-Administrators run commands as root, and the service, which has a user of its own, could not open them.
+Administrators run commands as root, and the service's own user could not open the resulting files.
 """
 
 from __future__ import annotations
@@ -13,23 +13,25 @@ from pathlib import Path
 
 
 def hand_over_at_exit(directory: Path) -> None:
-    """Do it when this command ends, if root runs it."""
+    """If running as root, register `hand_over` to run when the process exits."""
     if os.name == "posix" and os.geteuid() == 0:
         atexit.register(hand_over, directory)
 
 
 def hand_over(directory: Path, of: int = 0) -> None:
-    """Give the files and folders of the user `of` to the owner of the directory."""
+    """Transfer all files and folders that belong to the uid `of` (root) to the owner of the directory."""
     try:
         owner = directory.stat()
     except OSError:
         return
     if owner.st_uid == of:
         return
-    for _, folders, files, place in os.fwalk(directory):
+    for _, folders, files, directory_fd in os.fwalk(directory):
         for name in (*folders, *files):
             with suppress(OSError):  # it is gone, or on a file system without owners
-                found = os.stat(name, dir_fd=place, follow_symlinks=False)
-                plain = stat.S_ISDIR(found.st_mode) or (stat.S_ISREG(found.st_mode) and found.st_nlink == 1)
-                if plain and found.st_uid == of:
-                    os.chown(name, owner.st_uid, owner.st_gid, dir_fd=place, follow_symlinks=False)
+                info = os.stat(name, dir_fd=directory_fd, follow_symlinks=False)
+                is_safe_to_chown = stat.S_ISDIR(info.st_mode) or (
+                    stat.S_ISREG(info.st_mode) and info.st_nlink == 1
+                )
+                if is_safe_to_chown and info.st_uid == of:
+                    os.chown(name, owner.st_uid, owner.st_gid, dir_fd=directory_fd, follow_symlinks=False)

@@ -1,4 +1,4 @@
-"""Prints money that is unaccounted for."""
+"""Prints open items, such as unaccounted payments, grouped by organizer and remedy."""
 
 from __future__ import annotations
 

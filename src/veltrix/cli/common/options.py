@@ -46,12 +46,12 @@ def configured(
     from veltrix.config import load
     from veltrix.config.trial import is_trial, isolated
 
-    given = {
+    options = {
         "data.directory": ("--data", data),
         "http.host": ("--host", host),
         "http.port": ("--port", port),
     }
-    overrides = {key: (option, text) for key, (option, text) in given.items() if text is not None}
+    overrides = {key: (option, text) for key, (option, text) in options.items() if text is not None}
     loaded = load(file, overrides)
     if not loaded.config.clustered:
         from veltrix.cli.common.file_ownership import hand_over_at_exit
@@ -65,26 +65,28 @@ def configured(
 
 
 SERVED_FROM: Final = (Path("/var/lib/veltrix"), Path("/etc/systemd/system/veltrix.service"))
-"""Where a platform is that the system starts, as docs/operators/index.md installs it."""
+"""Paths that show that Veltrix is installed as a system service (docs/operators/index.md)."""
 
 
 def of_platform(file: Path | None, data: str | None) -> Config:
-    """The configuration of the platform, which may not have begun. If this machine has one elsewhere, a
-    command would make a second one, whose keys and links do not work."""
+    """Load the configuration for a command that may create the data directory.
+
+    Fails if the default directory has no data although a system service is installed. Otherwise the command
+    would create a second deployment, whose keys and links do not work on the real one.
+    """
     from veltrix.cli.common.failures import no_data
     from veltrix.config import Source
 
     loaded = configured(file, data=data)
-    config, chosen = loaded.config, loaded.origins["data.directory"].source is not Source.DEFAULT
-    here = config.clustered or chosen or (config.data.directory / "log.db").is_file()
-    if not here and any(place.exists() for place in SERVED_FROM):
+    config, is_explicit = loaded.config, loaded.origins["data.directory"].source is not Source.DEFAULT
+    is_intended = config.clustered or is_explicit or (config.data.directory / "log.db").is_file()
+    if not is_intended and any(path.exists() for path in SERVED_FROM):
         raise no_data(config.data.directory, "log.db")
     return config
 
 
 def running_at(config: Config) -> tuple[str, str]:
-    """The public and the local URL of the platform. On one machine its data directory has them, whatever
-    port it was started with."""
+    """Return the public and the local URL, preferring those that the server wrote to its lock file."""
     from veltrix.adapters.sqlite import published_urls
 
     published = None if config.clustered else published_urls(config.data.directory)
@@ -93,17 +95,17 @@ def running_at(config: Config) -> tuple[str, str]:
 
 def read_passwords(path: Path) -> dict[str, str]:
     try:
-        if path.is_dir():  # as Kubernetes and Docker show secrets
-            files = [each for each in path.iterdir() if each.is_file() and not each.name.startswith(".")]
-            return {each.name: each.read_text(encoding="utf-8").strip() for each in files}
+        if path.is_dir():  # as Kubernetes and Docker mount secrets
+            files = [file for file in path.iterdir() if file.is_file() and not file.name.startswith(".")]
+            return {file.name: file.read_text(encoding="utf-8").strip() for file in files}
         if path.stat().st_mode & 0o077:
             raise typer.BadParameter(f"other users can read {path}; run: chmod 600 {path}")
-        found = tomllib.loads(path.read_text(encoding="utf-8"))
+        passwords = tomllib.loads(path.read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
         raise typer.BadParameter(f"{path} cannot be read ({error})") from None
-    if not all(isinstance(value, str) for value in found.values()):
+    if not all(isinstance(value, str) for value in passwords.values()):
         raise typer.BadParameter(f"{path} must contain one password per role")
-    return found
+    return passwords
 
 
 def as_owner(config: Config, passwords: Path | None) -> Config:

@@ -42,12 +42,14 @@ def failure_of(problem: Problem) -> Failure:
     body = problem.body("en", "")
     if not body.errors:
         return Failure(f"{body.title}: {body.detail}", "", ExitCode.NEGATIVE)
-    told = [f"{each.field.strip('/') or 'the selection'} {each.fault}; {each.remedy}" for each in body.errors]
-    return Failure("; ".join(told), "", ExitCode.USAGE)
+    messages = [
+        f"{error.field.strip('/') or 'the selection'} {error.fault}; {error.remedy}" for error in body.errors
+    ]
+    return Failure("; ".join(messages), "", ExitCode.USAGE)
 
 
 def store_exists(config: Config, file: str = "outreach.db") -> bool:
-    """Whether a store exists, so that reading does not create one. Refuses half a backup, and moved data."""
+    """Return whether a store exists, without creating it. Raises for partly restored or moved data."""
     from veltrix.app.data_directory import DataDirectory
 
     if config.clustered:

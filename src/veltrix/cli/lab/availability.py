@@ -46,34 +46,34 @@ def availability(
     except Malformed as error:
         raise typer.BadParameter(str(error), param_hint="--faults") from None
     outcomes = [(profile, _all(profile, seed, months, runs)) for profile in profiles]
-    varied = [
-        (title, _all(other, seed, months, runs, slower)) for title, other, slower in _varied(profiles[0])
+    variants = [
+        (title, _all(variant, seed, months, runs, slower)) for title, variant, slower in _varied(profiles[0])
     ]
     first = outcomes[0][1]
-    met = _holds(first)
+    passed = _holds(first)
     if as_json:
         print_json(
             {
-                "verdict": "PASS" if met else "FAIL",
+                "verdict": "PASS" if passed else "FAIL",
                 "months": months,
                 "runs": runs,
                 "seed": seed,
-                "profiles": [_document(profile.title, found) for profile, found in outcomes],
-                "what_if": [_document(title, found) for title, found in varied],
+                "profiles": [_document(profile.title, outcome) for profile, outcome in outcomes],
+                "what_if": [_document(title, outcome) for title, outcome in variants],
             }
         )
     else:
         print_table(_main(outcomes, months, runs))
-        for profile, found in outcomes:
-            print_table(_budget(profile, found))
-        if varied:
-            print_table(_breaking(profiles[0], outcomes[0][1], varied))
-        word = "PASS" if met else "FAIL"
+        for profile, outcome in outcomes:
+            print_table(_budget(profile, outcome))
+        if variants:
+            print_table(_breaking(profiles[0], outcomes[0][1], variants))
+        verdict = "PASS" if passed else "FAIL"
         console().print(
-            f"VERDICT {word}: {_percent(first.accepted)} accepted, {_percent(first.completed)} of journeys, "
-            "target 99.99 %"
+            f"VERDICT {verdict}: {_percent(first.accepted)} accepted, "
+            f"{_percent(first.completed)} of journeys, target 99.99 %"
         )
-    raise typer.Exit(ExitCode.OK if met else ExitCode.NEGATIVE)
+    raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 
 
 def _holds(outcome: Outcome) -> bool:
@@ -93,17 +93,21 @@ def _varied(profile: Profile) -> list[tuple[str, Profile, float]]:
     from msgspec.structs import replace
 
     return [
-        (one.title, replace(profile, failure=[*profile.failure, *one.failure], what_if=[]), one.slower)
-        for one in profile.what_if
+        (
+            variant.title,
+            replace(profile, failure=[*profile.failure, *variant.failure], what_if=[]),
+            variant.slower,
+        )
+        for variant in profile.what_if
     ]
 
 
 def _percent(share: float) -> str:
-    return f"{math.floor(share * 1e6) / 1e4:.4f} %"  # never rounded up to a promise
+    return f"{math.floor(share * 1e6) / 1e4:.4f} %"  # round down, to never overstate availability
 
 
-def _monthly(found: Outcome, count: float) -> str:
-    return f"{count / found.months:,.1f}"
+def _monthly(outcome: Outcome, count: float) -> str:
+    return f"{count / outcome.months:,.1f}"
 
 
 def _table(title: str, first: str, *others: str) -> Table:
@@ -122,40 +126,42 @@ def _main(outcomes: Rows, months: float, runs: int) -> Table:
     table = _table(
         f"{runs:,} × {months:g} months ({years:,.0f} years), a light load",
         "",
-        *(p.title for p, _ in outcomes),
+        *(profile.title for profile, _ in outcomes),
     )
     lines = {
-        "commands": [_monthly(o, o.commands) for _, o in outcomes],
-        "accepted (objective 99.99 %)": [_percent(o.accepted) for _, o in outcomes],
-        "accepted, and decided within 1 s (99.9 %)": [_percent(o.in_time) for _, o in outcomes],
-        "journeys without an error page (99.99 %)": [_percent(o.completed) for _, o in outcomes],
-        "journeys that waited": [_monthly(o, o.journeys_delayed) for _, o in outcomes],
-        "told later than 60 s after": [_monthly(o, o.told_late) for _, o in outcomes],
-        "failures": [_monthly(o, o.failures) for _, o in outcomes],
-        "longest stop (min)": [f"{o.longest_s / 60:.1f}" for _, o in outcomes],
-        "acknowledged, then lost": [_monthly(o, o.lost) for _, o in outcomes],
-        "carried out twice": [_monthly(o, o.doubled) for _, o in outcomes],
-        "wrong notices": [_monthly(o, o.wrong_notices) for _, o in outcomes],
-        "requests that timed out": [_monthly(o, o.timed_out) for _, o in outcomes],
+        "commands": [_monthly(outcome, outcome.commands) for _, outcome in outcomes],
+        "accepted (objective 99.99 %)": [_percent(outcome.accepted) for _, outcome in outcomes],
+        "accepted, and decided within 1 s (99.9 %)": [_percent(outcome.in_time) for _, outcome in outcomes],
+        "journeys without an error page (99.99 %)": [_percent(outcome.completed) for _, outcome in outcomes],
+        "journeys that waited": [_monthly(outcome, outcome.journeys_delayed) for _, outcome in outcomes],
+        "told later than 60 s after": [_monthly(outcome, outcome.told_late) for _, outcome in outcomes],
+        "failures": [_monthly(outcome, outcome.failures) for _, outcome in outcomes],
+        "longest stop (min)": [f"{outcome.longest_s / 60:.1f}" for _, outcome in outcomes],
+        "acknowledged, then lost": [_monthly(outcome, outcome.lost) for _, outcome in outcomes],
+        "carried out twice": [_monthly(outcome, outcome.doubled) for _, outcome in outcomes],
+        "wrong notices": [_monthly(outcome, outcome.wrong_notices) for _, outcome in outcomes],
+        "requests that timed out": [_monthly(outcome, outcome.timed_out) for _, outcome in outcomes],
     }
     for name, values in lines.items():
         table.add_row(name, *values)
     return table
 
 
-def _budget(profile: Profile, found: Outcome) -> Table:
-    budget = max(1.0, found.commands * (1 - TARGET))
+def _budget(profile: Profile, outcome: Outcome) -> Table:
+    budget = max(1.0, outcome.commands * (1 - TARGET))
     table = _table(
         f"Where it goes: {profile.title}", "cause", "a month", "refused", "of the 0.01 %", "decided late"
     )
-    causes = {*found.failures_by, *found.refused_by, *found.late_by}
-    for cause in sorted(causes, key=lambda one: (-found.refused_by[one], -found.late_by[one], one)):
+    causes = {*outcome.failures_by, *outcome.refused_by, *outcome.late_by}
+    for cause in sorted(
+        causes, key=lambda cause: (-outcome.refused_by[cause], -outcome.late_by[cause], cause)
+    ):
         table.add_row(
             cause,
-            f"{found.failures_by[cause] / found.months:.2f}" if found.failures_by[cause] else "-",
-            f"{found.refused_by[cause]:,}",
-            f"{found.refused_by[cause] / budget:.1%}",
-            f"{found.late_by[cause]:,}",
+            f"{outcome.failures_by[cause] / outcome.months:.2f}" if outcome.failures_by[cause] else "-",
+            f"{outcome.refused_by[cause]:,}",
+            f"{outcome.refused_by[cause] / budget:.1%}",
+            f"{outcome.late_by[cause]:,}",
         )
     for failure in profile.failure:
         table.caption = (f"{table.caption}\n" if table.caption else "") + f"{failure.cause}: {failure.source}"
@@ -163,26 +169,26 @@ def _budget(profile: Profile, found: Outcome) -> Table:
     return table
 
 
-def _breaking(profile: Profile, usual: Outcome, varied: list[tuple[str, Outcome]]) -> Table:
+def _breaking(profile: Profile, baseline: Outcome, variants: list[tuple[str, Outcome]]) -> Table:
     table = _table(
         f"What would break it: {profile.title}", "", "accepted", "and decided within 1 s", "journeys", ""
     )
-    for title, found in [("as it is", usual), *varied]:
-        holds = "holds" if _holds(found) else "broken"
+    for title, outcome in [("as it is", baseline), *variants]:
+        holds = "holds" if _holds(outcome) else "broken"
         table.add_row(
-            title, _percent(found.accepted), _percent(found.in_time), _percent(found.completed), holds
+            title, _percent(outcome.accepted), _percent(outcome.in_time), _percent(outcome.completed), holds
         )
     return table
 
 
-def _document(title: str, found: Outcome) -> dict[str, Any]:
+def _document(title: str, outcome: Outcome) -> dict[str, Any]:
     from dataclasses import fields
 
-    counted = {each.name: getattr(found, each.name) for each in fields(found)}
+    counts = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
     return {
         "title": title,
-        "accepted": found.accepted,
-        "in_time": found.in_time,
-        "completed": found.completed,
-        **counted,
+        "accepted": outcome.accepted,
+        "in_time": outcome.in_time,
+        "completed": outcome.completed,
+        **counts,
     }

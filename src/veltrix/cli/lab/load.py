@@ -106,7 +106,7 @@ Reloads = Annotated[
 Proxy = Annotated[str | None, Option(metavar="URL", help="Browsers: the proxy in front of the platform.")]
 
 
-def load(  # noqa: PLR0913 - an argument an option
+def load(  # noqa: PLR0913 - one parameter per CLI option
     urls: Urls = None,
     *,
     api_key: ApiKey = None,
@@ -164,8 +164,8 @@ def load(  # noqa: PLR0913 - an argument an option
         tolerate_unanswered=tolerate_unanswered,
         json=as_json,
     )
-    given = _given(payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy)
-    raise typer.Exit(_run_browsers(options, given, mix or []) if browsers else _run_api(options, given))
+    extra = _given(payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy)
+    raise typer.Exit(_run_browsers(options, extra, mix or []) if browsers else _run_api(options, extra))
 
 
 def _given(**values: Any) -> dict[str, Any]:
@@ -183,7 +183,7 @@ def _run_api(options: LoadOptions, for_browsers: dict[str, Any]) -> int:
     return run_load(options, console())
 
 
-def _run_browsers(options: LoadOptions, given: dict[str, Any], mix: list[str]) -> int:
+def _run_browsers(options: LoadOptions, browser_args: dict[str, Any], mix: list[str]) -> int:
     from veltrix.cli.common.output import console
     from veltrix.lab.browsers.command import run_browsers
     from veltrix.lab.browsers.options import BrowserOptions
@@ -191,13 +191,13 @@ def _run_browsers(options: LoadOptions, given: dict[str, Any], mix: list[str]) -
 
     if any(not item.startswith("party_weights=") for item in mix):
         raise typer.BadParameter("with --browsers, --mix takes only party_weights")
-    if not options.url and (options.api_key or options.spools or "proxy" in given):
+    if not options.url and (options.api_key or options.spools or "proxy" in browser_args):
         raise typer.BadParameter("--api-key, --spool and --proxy need the URL of a platform")
-    payment = given.pop("payment", Payment.FREE)
+    payment = browser_args.pop("payment", Payment.FREE)
     if payment not in list(Payment):
         raise typer.BadParameter(f"--payment has no {payment!r}; use one of {', '.join(Payment)}")
     try:
-        browser_options = BrowserOptions(load=options, payment=Payment(payment), **given)
+        browser_options = BrowserOptions(load=options, payment=Payment(payment), **browser_args)
     except ValueError as error:
         raise typer.BadParameter(str(error)) from None
     return run_browsers(browser_options, console())
@@ -223,17 +223,17 @@ def _key(key: str | None, path: Path | None) -> str | None:
         raise typer.BadParameter(f"{path} cannot be read ({error})") from None
 
 
-def _mix(given: list[str], singles_only: bool) -> Mix:
-    """The behaviour of people, with defaults."""
+def _mix(items: list[str], singles_only: bool) -> Mix:
+    """Parse the `--mix` options into the shares of simulated user behaviours."""
     from veltrix.lab.load.options import SINGLES_ONLY, Mix
 
-    if singles_only and given:
+    if singles_only and items:
         raise typer.BadParameter("give --singles-only or --mix, not both")
     if singles_only:
         return SINGLES_ONLY
     names = [field.name for field in fields(Mix)]
     values: dict[str, Any] = {}
-    for item in given:
+    for item in items:
         name, _, text = item.partition("=")
         if name not in names:
             raise typer.BadParameter(f"--mix has no {name!r}; use one of {', '.join(names)}")

@@ -50,7 +50,7 @@ Remark = Annotated[str, typer.Option(metavar="TEXT", help="Note on hardware and 
 
 
 @cluster_app.command("rehearse")
-def rehearse(  # noqa: PLR0913 - an argument an option
+def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     fault: Names = None,
     *,
     repeat: Repeat = 1,
@@ -81,39 +81,37 @@ def rehearse(  # noqa: PLR0913 - an argument an option
 
     with told():
         _check_names(fault or [])
-        it, fresh = _cluster(directory.resolve(), profile, hosts, processing)
-        kept = it.directory / report.RESULTS_FILE
-        results = report.read_results(kept) if more else []
+        cluster, was_started = _cluster(directory.resolve(), profile, hosts, processing)
+        results_file = cluster.directory / report.RESULTS_FILE
+        results = report.read_results(results_file) if more else []
         if not more:
-            kept.unlink(missing_ok=True)
-        faults = _chosen(fault or [], it)
+            results_file.unlink(missing_ok=True)
+        faults = _chosen(fault or [], cluster)
         out, errors = console(), console(stderr=True)
 
-        def done(result: Result) -> None:
+        def record_result(result: Result) -> None:
             results.append(result)
-            report.append_result(kept, result)
+            report.append_result(results_file, result)
             if not as_json:
                 report.print_result(result, out)
 
-        def say(text: str) -> None:
+        def print_step(text: str) -> None:
             errors.print(text, style="dim", markup=False, highlight=False)
 
         try:
             rehearsal = Rehearsal(rate_per_s=rate, events=events)
-            run_on_fast_loop(_all(it, faults, repeat, rehearsal, say, done))
+            run_on_fast_loop(_all(cluster, faults, repeat, rehearsal, print_step, record_result))
         finally:
-            if fresh and not keep:
-                it.down()
-    where = (
-        remark or f"`{it.plan.profile}`, {len(it.plan.hosts) or 'no'} test hosts, {rate:g} people a second"
-    )
-    snippet = markdown or it.directory / "rehearsed.md"
-    report.write_markdown(snippet, report.markdown(results, where))
+            if was_started and not keep:
+                cluster.down()
+    plan = cluster.plan
+    setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
+    snippet = markdown or cluster.directory / "rehearsed.md"
+    report.write_markdown(snippet, report.markdown(results, setup_note))
     _end(results, as_json=as_json)
 
 
 def _end(results: Sequence[Result], *, as_json: bool) -> None:
-    """Print the results, and exit."""
     from veltrix.cli.common.output import console, print_json
     from veltrix.lab.rehearsal import report
 
@@ -126,12 +124,12 @@ def _end(results: Sequence[Result], *, as_json: bool) -> None:
 
 
 async def _all(
-    it: LocalCluster,
+    cluster: LocalCluster,
     faults: Sequence[Fault],
     repeat: int,
     rehearsal: Rehearsal,
-    say: Callable[[str], None],
-    done: Callable[[Result], None],
+    print_step: Callable[[str], None],
+    on_result: Callable[[Result], None],
 ) -> None:
     from dataclasses import replace
     from functools import partial
@@ -143,33 +141,33 @@ async def _all(
     from veltrix.lab.rehearsal.stage import staged
 
     raise_file_limit()
-    async with staged(it) as stage:
+    async with staged(cluster) as stage:
         for number, fault in product(range(1, repeat + 1), faults):
-            report_step = partial(_tell, say, f"{fault.name} ({number} of {repeat})")
+            report_step = partial(_tell, print_step, f"{fault.name} ({number} of {repeat})")
             try:
-                found = await rehearse(stage, fault, replace(rehearsal, seed=number), report_step)
+                result = await rehearse(stage, fault, replace(rehearsal, seed=number), report_step)
             except ClusterError as error:
-                found = failed_rehearsal(fault, error)
-            done(found)
+                result = failed_rehearsal(fault, error)
+            on_result(result)
 
 
-def _tell(say: Callable[[str], None], title: str, text: str) -> None:
-    say(f"{title}: {text}")
+def _tell(print_step: Callable[[str], None], title: str, text: str) -> None:
+    print_step(f"{title}: {text}")
 
 
 def _cluster(
     directory: Path, profile: ProfileName | None, hosts: int, processing: int
 ) -> tuple[LocalCluster, bool]:
-    """The cluster of the directory, started if necessary; and whether this started it."""
+    """Start the directory's cluster if necessary. Return it, and whether this call started it."""
     from veltrix.cli.common.output import warn
 
-    it, why = made_or_new(directory, profile, ProfileName.HA, hosts, processing)
-    runs = any(it.registry.find(node.name) for node in it.plan.nodes)
-    if why:
-        warn(f"No test hosts: {why}. Network faults are skipped.")
-    if not runs:
-        it.up()
-    return it, not runs
+    cluster, no_hosts_reason = made_or_new(directory, profile, ProfileName.HA, hosts, processing)
+    is_running = any(cluster.registry.find(node.name) for node in cluster.plan.nodes)
+    if no_hosts_reason:
+        warn(f"No test hosts: {no_hosts_reason}. Network faults are skipped.")
+    if not is_running:
+        cluster.up()
+    return cluster, not is_running
 
 
 def _check_names(names: Sequence[str]) -> None:
@@ -181,18 +179,18 @@ def _check_names(names: Sequence[str]) -> None:
             raise typer.BadParameter(f"there is no fault {name}; there are {', '.join(BY_NAME)}")
 
 
-def _chosen(names: Sequence[str], it: LocalCluster) -> list[Fault]:
+def _chosen(names: Sequence[str], cluster: LocalCluster) -> list[Fault]:
     """The named faults, or all that this cluster supports."""
     from veltrix.lab.cluster.plan import Profile
     from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS
 
     wanted = [BY_NAME[name] for name in names] or list(FAULTS)
-    able = [
+    supported = [
         fault
         for fault in wanted
-        if (it.plan.hosts or not fault.hosts) and (it.plan.profile is Profile.HA or not fault.ha)
+        if (cluster.plan.hosts or not fault.hosts) and (cluster.plan.profile is Profile.HA or not fault.ha)
     ]
-    if names and len(able) < len(wanted):
-        missing = ", ".join(fault.name for fault in wanted if fault not in able)
+    if names and len(supported) < len(wanted):
+        missing = ", ".join(fault.name for fault in wanted if fault not in supported)
         raise typer.BadParameter(f"this cluster does not support {missing}: use --profile ha --hosts 3")
-    return able
+    return supported

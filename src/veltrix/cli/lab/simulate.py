@@ -58,11 +58,11 @@ def explore(
     Exit code 1 if a seed fails. `veltrix simulate replay SEED` then shows what happened, and `shrink SEED`
     reduces the run.
     """
-    ends_s = time.monotonic() + minutes * 60 if minutes else float("inf")
+    deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
     chosen = islice(_seeds(base, features), seeds)
-    swept, took_s = _sweep(chosen, seconds, jobs, ends_s, most=seeds, quiet=as_json)
-    _tell(swept, base, took_s, as_json=as_json)
-    raise typer.Exit(ExitCode.NEGATIVE if swept.failed else ExitCode.OK)
+    sweep, took_s = _sweep(chosen, seconds, jobs, deadline_s, most=seeds, quiet=as_json)
+    _tell(sweep, base, took_s, as_json=as_json)
+    raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
 @app.command("soak")
@@ -86,13 +86,13 @@ def soak(
     Exit code 1 if one failed; the file then has the seed and its first violation.
     """
     first = int(time.time()) * 1_000 if base is None else base
-    with failures.open("a", encoding="utf-8") as kept:  # fail early if the file is not writable
-        ends_s = time.monotonic() + minutes * 60 if minutes else float("inf")
-        endless = _seeds(first, features)
-        swept, took_s = _sweep(endless, seconds, jobs, ends_s, quiet=as_json, until_one_fails=True)
-        kept.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in swept.failed)
-    _tell(swept, first, took_s, as_json=as_json)
-    raise typer.Exit(ExitCode.NEGATIVE if swept.failed else ExitCode.OK)
+    with failures.open("a", encoding="utf-8") as failures_file:  # fail early if the file is not writable
+        deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
+        seeds = _seeds(first, features)
+        sweep, took_s = _sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
+        failures_file.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in sweep.failed)
+    _tell(sweep, first, took_s, as_json=as_json)
+    raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
 @app.command("replay")
@@ -111,25 +111,27 @@ def replay(
 
     scenario = None if what.isdecimal() else _read(Path(what))
     if scenario is None:
-        found = run(int(what), seconds, tracing=True)
+        result = run(int(what), seconds, tracing=True)
     else:
-        found = run_plan(scenario.plan, tracing=True)
+        result = run_plan(scenario.plan, tracing=True)
     if as_json:
-        print_json(found.to_json())
+        print_json(result.to_json())
     else:
         out = console()
         if scenario is not None and scenario.found:
             out.print(f"It once found: {scenario.found}", soft_wrap=True, markup=False)
-        skipped = len(found.timeline) - lines
+        skipped = len(result.timeline) - lines
         if skipped > 0:
             out.print(f"… {skipped:,} earlier lines (--lines; all of them with --json)")
-        for line in found.timeline[-lines:] if lines else ():
+        for line in result.timeline[-lines:] if lines else ():
             out.print(line, soft_wrap=True, markup=False)
-        _complain(found)
-        out.print(f"{found.requests:,} requests, {found.simulated_s:,.1f} simulated s, {found.steps:,} steps")
-        out.print(f"digest {found.digest}")
-        out.print("VERDICT PASS" if found.passed else f"VERDICT FAIL: {len(found.complaints)} complaints")
-    raise typer.Exit(ExitCode.OK if found.passed else ExitCode.NEGATIVE)
+        _complain(result)
+        out.print(
+            f"{result.requests:,} requests, {result.simulated_s:,.1f} simulated s, {result.steps:,} steps"
+        )
+        out.print(f"digest {result.digest}")
+        out.print("VERDICT PASS" if result.passed else f"VERDICT FAIL: {len(result.complaints)} complaints")
+    raise typer.Exit(ExitCode.OK if result.passed else ExitCode.NEGATIVE)
 
 
 @app.command("shrink")
@@ -153,25 +155,29 @@ def shrink(
     from veltrix.lab.simulator.scenarios import Scenario, to_text
     from veltrix.lab.simulator.shrink import shrunk
 
-    found = run(int(what), seconds) if what.isdecimal() else run_plan(_read(Path(what)).plan)
-    assert found.plan is not None, "a run has its plan"
-    if found.passed:
+    result = run(int(what), seconds) if what.isdecimal() else run_plan(_read(Path(what)).plan)
+    assert result.plan is not None, "a run has its plan"
+    if result.passed:
         console().print("VERDICT PASS: it does not fail, so there is nothing to shrink")
         raise typer.Exit(ExitCode.NEGATIVE)
-    path = Path(f"scenario-{found.seed}.json") if out is None else out
+    path = Path(f"scenario-{result.seed}.json") if out is None else out
     path.touch()  # fail early if the file is not writable
     with Progress("Shrinking") as progress:
-        small, complaint = shrunk(
-            found,
+        shrunk_plan, complaint = shrunk(
+            result,
             run_plan,
             most=most,
             told=lambda tried, plan: progress.step(_size(plan.size()), tried, most),
         )
-    path.write_text(to_text(Scenario(small, found=why or complaint, complaint=complaint)), encoding="utf-8")
-    told = console()
-    told.print(f"From {_size(found.plan.size())}, {found.plan.seconds:g} s", markup=False)
-    told.print(f"to {_size(small.size())}, {small.seconds:g} s: {path}", markup=False, soft_wrap=True)
-    told.print(complaint, markup=False, soft_wrap=True)
+    path.write_text(
+        to_text(Scenario(shrunk_plan, found=why or complaint, complaint=complaint)), encoding="utf-8"
+    )
+    terminal = console()
+    terminal.print(f"From {_size(result.plan.size())}, {result.plan.seconds:g} s", markup=False)
+    terminal.print(
+        f"to {_size(shrunk_plan.size())}, {shrunk_plan.seconds:g} s: {path}", markup=False, soft_wrap=True
+    )
+    terminal.print(complaint, markup=False, soft_wrap=True)
 
 
 def _size(size: tuple[int, int]) -> str:
@@ -200,7 +206,7 @@ def _read(path: Path) -> Scenario:
 
 
 def _seeds(first: int, features: list[str] | None) -> Iterable[int]:
-    """All seeds from the first on whose runs have the features."""
+    """Return an endless sequence of the seeds from `first` on whose runs have all the features."""
     from veltrix.lab.simulator.disasters.run import DISASTERS
     from veltrix.lab.simulator.explore import FEATURES, seeds_with
 
@@ -222,66 +228,68 @@ def _sweep(
     seeds: Iterable[int],
     seconds: float,
     jobs: int,
-    ends_s: float,
+    deadline_s: float,
     *,
     quiet: bool,
     most: int = 0,
     until_one_fails: bool = False,
 ) -> tuple[Sweep, float]:
-    """Run the seeds until the time is over or Ctrl-C; returns the results so far. `most`: how many there are;
-    0 if endless."""
+    """Run seeds until they run out, the deadline or Ctrl-C. Return the results and the elapsed seconds.
+
+    `total` is the number of seeds for the progress bar, or 0 if they are endless.
+    """
     from veltrix.cli.common.output import Progress
     from veltrix.lab.simulator.explore import Sweep, explore
 
-    began_s, swept = time.monotonic(), Sweep()
+    began_s, sweep = time.monotonic(), Sweep()
     with Progress("Exploring", quiet=quiet) as progress:
         try:
             for run in explore(seeds, seconds, jobs):
-                swept.add(run)
+                sweep.add(run)
                 took_s = time.monotonic() - began_s
-                said = f"{swept.runs / took_s:.1f} seeds/s, {swept.simulated_s:,.0f} simulated s"
-                progress.step(f"{said}, {len(swept.failed)} failed", swept.runs, most or swept.runs + 1)
-                if time.monotonic() > ends_s or (until_one_fails and swept.failed):
+                speed = f"{sweep.runs / took_s:.1f} seeds/s, {sweep.simulated_s:,.0f} simulated s"
+                progress.step(f"{speed}, {len(sweep.failed)} failed", sweep.runs, most or sweep.runs + 1)
+                if time.monotonic() > deadline_s or (until_one_fails and sweep.failed):
                     break
         except KeyboardInterrupt:
-            if not swept.runs:
+            if not sweep.runs:
                 raise
-    return swept, time.monotonic() - began_s
+    return sweep, time.monotonic() - began_s
 
 
-def _tell(swept: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
+def _tell(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(
             {
-                "verdict": "FAIL" if swept.failed else "PASS",
-                "seeds": swept.runs,
+                "verdict": "FAIL" if sweep.failed else "PASS",
+                "seeds": sweep.runs,
                 "base": base,
-                "twice": swept.twice,
-                "simulated_s": round(swept.simulated_s, 1),
+                "twice": sweep.twice,
+                "simulated_s": round(sweep.simulated_s, 1),
                 "seconds": round(took_s, 1),
-                "requests": swept.requests,
-                "reached": dict(swept.reached.most_common()),
-                "missed": swept.missed(),
-                "failed": [run.to_json() for run in swept.failed],
+                "requests": sweep.requests,
+                "reached": dict(sweep.reached.most_common()),
+                "missed": sweep.missed(),
+                "failed": [run.to_json() for run in sweep.failed],
             }
         )
         return
     out = console()
-    speed = f"{swept.simulated_s / took_s:.1f} : 1, {swept.runs / took_s:.2f} seeds/s"
+    speed = f"{sweep.simulated_s / took_s:.1f} : 1, {sweep.runs / took_s:.2f} seeds/s"
     out.print(
-        f"{swept.runs:,} seeds from {base}, {swept.twice:,} of them twice: {swept.requests:,} requests, "
-        f"{swept.simulated_s:,.0f} simulated s in {took_s:,.1f} s ({speed})",
+        f"{sweep.runs:,} seeds from {base}, {sweep.twice:,} of them twice: {sweep.requests:,} requests, "
+        f"{sweep.simulated_s:,.0f} simulated s in {took_s:,.1f} s ({speed})",
         soft_wrap=True,
     )
-    counted = ", ".join(f"{name} {count:,}" for name, count in swept.reached.most_common())
+    counted = ", ".join(f"{name} {count:,}" for name, count in sweep.reached.most_common())
     out.print(f"Reached: {counted}", soft_wrap=True)
-    out.print(f"Not reached: {', '.join(swept.missed()) or 'nothing'}", soft_wrap=True)
-    for run in swept.failed:
+    out.print(f"Not reached: {', '.join(sweep.missed()) or 'nothing'}", soft_wrap=True)
+    for run in sweep.failed:
         _complain(run)
-    if swept.failed:
-        seed = swept.failed[0].seed
+    if sweep.failed:
+        seed = sweep.failed[0].seed
         out.print(f"VERDICT FAIL: seed {seed}; see `veltrix simulate replay {seed}`")
     else:
         out.print("VERDICT PASS: nothing was found")

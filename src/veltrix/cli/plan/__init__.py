@@ -1,1 +1,1 @@
-"""`veltrix plan`: predicts an on-sale."""
+"""`veltrix plan`: predicts whether a deployment can handle the rush when ticket sales open."""

@@ -1,4 +1,7 @@
-"""Gathers what a prediction needs: the event, the settings, and a current calibration."""
+"""Runs the prediction of `veltrix plan`, after gathering the event, the settings and a calibration.
+
+A calibration is a stored measurement of what requests cost on this machine.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ _KEPT_OF_CLUSTER: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """`sale` and `setup` have the fields of `Situation` and `Setup` that options give."""
+    """The options of `veltrix plan`. `sale` and `setup` override fields of `Situation` and `Setup`."""
 
     people: int
     events: int
@@ -58,6 +61,8 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
+    """A prediction with the inputs that it is based on."""
+
     situation: Situation
     setup: Setup
     calibration: Calibration
@@ -65,7 +70,7 @@ class Answer:
 
 
 def answer(config: Config, question: Question, rehearsed: Path, *, calibrate: bool, keep: bool) -> Answer:
-    """Predict, after measuring if necessary. Raises `Failure`; for wrong options before it measures."""
+    """Validate the options, calibrate if necessary, and predict. Raises `Failure`."""
     if question.event is None and "seats" not in question.sale:
         raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
     if question.like is not None and question.over_s is not None:
@@ -90,22 +95,22 @@ async def _answer(
     with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
         recovery = recovery_in(rehearsed)
     async with documents(config) as store:
-        kept = await load_calibration(store)
+        saved = await load_calibration(store)
         names = (*_KEPT, *(_KEPT_OF_CLUSTER if config.clustered else ()))
         actual = setup_of(config)
-        if kept is not None:
-            stored = kept.setup.with_provider(actual.configured_payments_per_s)
+        if saved is not None:
+            stored = saved.setup.with_provider(actual.configured_payments_per_s)
             actual = replace(actual, **{name: getattr(stored, name) for name in names})
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
-                recovery = kept.recovery  # of a run in another working directory
+                recovery = saved.recovery  # of a run in another working directory
         with _as_usage_error():
             setup = _what_if(actual, question.setup)
         if keep:
             actual = replace(actual, **{name: getattr(setup, name) for name in names})
         calibration = replace(
-            await _current(config, kept, actual, again=calibrate), setup=actual, recovery=recovery
+            await _current(config, saved, actual, again=calibrate), setup=actual, recovery=recovery
         )
-        if calibration != kept:
+        if calibration != saved:
             await save_calibration(store, calibration)
     return Answer(situation, setup, calibration, predict(situation, calibration, setup))
 
@@ -160,11 +165,14 @@ async def _find(queries: Queries, name: str) -> EventView:
     return view
 
 
-async def _current(config: Config, kept: Calibration | None, setup: Setup, *, again: bool) -> Calibration:
-    """During a rush, an outdated calibration is better than none."""
+async def _current(config: Config, saved: Calibration | None, setup: Setup, *, again: bool) -> Calibration:
+    """Return the saved calibration if it is current, or else measure a new one.
+
+    If the platform is too busy for measuring, fall back to an outdated calibration.
+    """
     machine = machine_name()
-    if kept is not None and not again and (kept.version, kept.machine) == (__version__, machine):
-        return kept
+    if saved is not None and not again and (saved.version, saved.machine) == (__version__, machine):
+        return saved
     is_loaded = os.getloadavg()[0] > (os.cpu_count() or 1)
     costs = await _measure(config)
     if costs is not None:
@@ -179,14 +187,14 @@ async def _current(config: Config, kept: Calibration | None, setup: Setup, *, ag
             costs=replace(costs, fsync_s=measure_fsync_s(config.data.directory)),
             setup=setup,
         )
-    if kept is None or again:
+    if saved is None or again:
         raise Failure("the platform is busy, and measuring would slow it down", "try again when it is calm")
-    warn(f"the platform is busy, so the measurements of version {kept.version} on {kept.machine} are used")
-    return kept
+    warn(f"the platform is busy, so the measurements of version {saved.version} on {saved.machine} are used")
+    return saved
 
 
 async def _measure(config: Config) -> Costs | None:
-    """Return None because of a rush."""
+    """Measure the cost of requests on this machine. Return None if the platform is in a sales rush."""
     from veltrix.lab.browsers.browser import ErrorPage
     from veltrix.lab.browsers.connection import ConnectionLost
     from veltrix.lab.browsers.costs import can_measure

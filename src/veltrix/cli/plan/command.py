@@ -1,4 +1,4 @@
-"""The options of `veltrix plan`."""
+"""`veltrix plan`: the options and entry point of the capacity prediction for a ticket sale."""
 
 from __future__ import annotations
 
@@ -22,21 +22,23 @@ def _option(
     return typer.Option(help=text, metavar=metavar, min=least, max=most, show_default=False)
 
 
-def _decimal_option(text: str, metavar: str, least: float, most: float) -> Any:
-    """With its own parser, because Typer reports NaN as a number that is too large."""
+def _decimal_option(text: str, metavar: str, minimum: float, maximum: float) -> Any:
+    """Define a float option with a custom parser, because Typer reports NaN as a number that is too large."""
 
-    def number(given: str) -> float:
+    def number(raw: str) -> float:
         try:
-            value = float(given)
+            value = float(raw)
         except ValueError:
             value = math.nan
         if math.isnan(value):
-            raise typer.BadParameter(f"{given!r} is not a number{' of seconds' if metavar == 'S' else ''}")
-        if not least <= value <= most:
-            raise typer.BadParameter(f"{given} is not between {least} and {most}")
+            raise typer.BadParameter(f"{raw!r} is not a number{' of seconds' if metavar == 'S' else ''}")
+        if not minimum <= value <= maximum:
+            raise typer.BadParameter(f"{raw} is not between {minimum} and {maximum}")
         return value
 
-    return typer.Option(help=text, metavar=metavar, min=least, max=most, parser=number, show_default=False)
+    return typer.Option(
+        help=text, metavar=metavar, min=minimum, max=maximum, parser=number, show_default=False
+    )
 
 
 Event = Annotated[
@@ -129,7 +131,7 @@ PlanJson = Annotated[
 ]
 
 
-def plan(  # noqa: PLR0913 - an argument an option
+def plan(  # noqa: PLR0913 - one parameter per CLI option
     event: Event = None,
     *,
     people: People,

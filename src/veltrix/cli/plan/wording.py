@@ -1,4 +1,4 @@
-"""Prints a prediction: one sentence, a table, the failure line, and the suggestions."""
+"""Prints the result of `veltrix plan`: a verdict, a table, the effect of a crash, and suggestions."""
 
 from __future__ import annotations
 
@@ -194,12 +194,12 @@ def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
 def _change(change: Change, prediction: Prediction) -> str:
     value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
     text = _CHANGES[change.kind].format(value=value, processes=change.processes)
-    what, before_s = "an answer takes up to", prediction.longest_wait_s
+    metric, before_s = "an answer takes up to", prediction.longest_wait_s
     if change.kind is ChangeKind.MAIL_LIMIT and prediction.mailed_s:
-        what, before_s = "the last mail goes after", prediction.mailed_s
+        metric, before_s = "the last mail goes after", prediction.mailed_s
     after, before = _after_and_before(change.after_s, before_s)
     if after != before:
-        text += f": {what} {after} instead of {before}"
+        text += f": {metric} {after} instead of {before}"
     return f"{text}." if prediction.verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
 
 

@@ -49,19 +49,19 @@ def top(
     Reads /readyz, /metrics and /hot-events of each process. With --once or --json, prints one snapshot, and
     exits with code 1 if a process is unreachable or not ready.
     """
-    asked = _urls(urls or [], file, directory)
+    names_by_url = _urls(urls or [], file, directory)
     from veltrix.cli.top.scraping import fetch_all
     from veltrix.cli.top.view import View
 
-    view = View(dict(asked))
-    view.frame(fetch_all(asked), _clock())
+    view = View(dict(names_by_url))
+    view.frame(fetch_all(names_by_url), _clock())
     if once or as_json:
         time.sleep(min(interval, 1.0) if once and not as_json else interval)
-        frame = view.frame(fetch_all(asked), _clock())
-        _print(frame, len(asked), as_json=as_json)
-        good = all(row["state"] == "ready" for row in frame.services)
-        raise typer.Exit(ExitCode.OK if good else ExitCode.NEGATIVE)
-    _live(view, asked, interval)
+        frame = view.frame(fetch_all(names_by_url), _clock())
+        _print(frame, len(names_by_url), as_json=as_json)
+        all_ready = all(row["state"] == "ready" for row in frame.services)
+        raise typer.Exit(ExitCode.OK if all_ready else ExitCode.NEGATIVE)
+    _live(view, names_by_url, interval)
 
 
 def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
@@ -83,10 +83,10 @@ def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dic
                 )
         return dict.fromkeys(map(_base, urls), "")
     config = configured(file).config
-    found = [running_at(config)[1]]
+    default_urls = [running_at(config)[1]]
     if config.clustered:
-        found.append(f"http://{config.operations.host}:{config.operations.port}")
-    return dict.fromkeys(found, "")
+        default_urls.append(f"http://{config.operations.host}:{config.operations.port}")
+    return dict.fromkeys(default_urls, "")
 
 
 def _base(url: str) -> str:
@@ -133,7 +133,7 @@ def _print(frame: Frame, count: int, *, as_json: bool) -> None:
     out.print(rendered(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
 
 
-def _live(view: View, asked: Collection[str], interval: float) -> None:
+def _live(view: View, urls: Collection[str], interval: float) -> None:
     """Refresh until Ctrl-C."""
     from contextlib import suppress
 
@@ -145,11 +145,11 @@ def _live(view: View, asked: Collection[str], interval: float) -> None:
 
     out = console()
     title = (
-        f"Veltrix, {len(asked)} process{'es' if len(asked) != 1 else ''}, every {interval:g} s; Ctrl-C quits"
+        f"Veltrix, {len(urls)} process{'es' if len(urls) != 1 else ''}, every {interval:g} s; Ctrl-C quits"
     )
     with suppress(KeyboardInterrupt), Live(console=out, screen=out.is_terminal, auto_refresh=False) as live:
         while True:
             live.update(
-                rendered(view.frame(fetch_all(asked), _clock()), f"{title}    {_clock()}"), refresh=True
+                rendered(view.frame(fetch_all(urls), _clock()), f"{title}    {_clock()}"), refresh=True
             )
             time.sleep(interval)

@@ -14,7 +14,7 @@ _DOCTOR: Final = "veltrix doctor names the organizers"
 
 
 class MoneyFigures(TypedDict):
-    """`journal_unbalanced` counts failed checks since the processes started."""
+    """Payment and journal metrics. `journal_unbalanced` counts failed checks since the processes started."""
 
     oldest_due_s: dict[str, float]
     failing_providers: list[str]
@@ -25,7 +25,7 @@ class MoneyFigures(TypedDict):
 
 
 def money_figures(pages: Sequence[Page]) -> MoneyFigures:
-    """All registration processes read the same stores, so their gauges are not added."""
+    """Combine the processes' metrics. Gauges use the maximum, because all processes read the same stores."""
 
     def greatest(metric: str) -> float:
         return max((page.sum(metric) for page in pages), default=0.0)

@@ -1,6 +1,6 @@
-"""The problems that `veltrix top` shows first, as processes tell them or as only all of them together show.
+"""Collects the current problems for `veltrix top`, from each process and from their combined metrics.
 
-They are there from the first look on, unlike incidents, which are changes.
+Problems are states, so the first snapshot shows them. Incidents, in contrast, are changes between snapshots.
 """
 
 from __future__ import annotations
@@ -21,34 +21,34 @@ _BROKERS_NEEDED: Final = 2
 
 def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """All current problems, each with the processes that report it."""
-    found: dict[tuple[str, str], dict[str, Any]] = {}
-    told = [(one, [page.name]) for page in pages for one in _of_process(page)]
-    of_all = (
+    rows: dict[tuple[str, str], dict[str, Any]] = {}
+    reports = [(diagnosis, [page.name]) for page in pages for diagnosis in _of_process(page)]
+    cluster_wide = (
         *_brokers(pages),
         *_late(partitions),
         *_failing(pages),
         *_expiring(pages),
         *money_problems(money_figures(pages)),
     )
-    told += [(one, []) for one in of_all]
-    for one, reporters in told:
-        key = one.subject, one.remedy  # processes differ in the details of an outage
-        row = {"problem": one.problem, "remedy": one.remedy, "processes": []}
-        found.setdefault(key, row)["processes"] += reporters
-    return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in found.values()]
+    reports += [(diagnosis, []) for diagnosis in cluster_wide]
+    for diagnosis, reporters in reports:
+        key = diagnosis.subject, diagnosis.remedy  # processes differ in the details of an outage
+        row = {"problem": diagnosis.problem, "remedy": diagnosis.remedy, "processes": []}
+        rows.setdefault(key, row)["processes"] += reporters
+    return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]
 
 
 def _of_process(page: Page) -> list[Diagnosis]:
-    """What is wrong with a process: from `/readyz`, or for an older version from its metrics."""
+    """Return a process's problems from `/readyz`, or from its metrics for an older version."""
     if page.error:
         return [Diagnosis("gone", f"the process does not answer: {page.error}", "start it, and read its log")]
     if page.problems is not None:
         return page.problems
-    return diagnosed({check: bool(holds) for check, holds in page.by("veltrix_ready", "check").items()})
+    return diagnosed({check: bool(passes) for check, passes in page.by("veltrix_ready", "check").items()})
 
 
 def _brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
-    """Kafka brokers to which no process is connected."""
+    """Report Kafka brokers to which no process is connected."""
     connected: dict[str, bool] = {}
     for page in pages:
         for labels, up in page.samples.get("veltrix_kafka_broker_up", {}).items():
@@ -57,17 +57,17 @@ def _brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
     down = sorted(broker for broker, up in connected.items() if not up)
     if not down:
         return
-    named = (
+    subject = (
         f"broker{'s' if len(down) > 1 else ''} {', '.join(down)} of Kafka ({len(down)} of {len(connected)})"
     )
     if len(connected) - len(down) < _BROKERS_NEEDED:
-        yield Diagnosis("brokers", f"{named} gone: nothing can be appended", "start brokers until two run")
+        yield Diagnosis("brokers", f"{subject} gone: nothing can be appended", "start brokers until two run")
     else:
-        yield Diagnosis("brokers", f"{named} gone: one more, and requests get 503", "start it again")
+        yield Diagnosis("brokers", f"{subject} gone: one more, and requests get 503", "start it again")
 
 
 def _failing(pages: Sequence[Page]) -> Iterator[Diagnosis]:
-    """Mail servers and webhook endpoints whose circuit breaker is open."""
+    """Report mail servers and webhook endpoints whose circuit breaker is open."""
     failing = max((page.sum("veltrix_notice_targets", state="open") for page in pages), default=0)
     if failing:
         yield Diagnosis(
@@ -78,24 +78,24 @@ def _failing(pages: Sequence[Page]) -> Iterator[Diagnosis]:
 
 
 def _expiring(pages: Sequence[Page]) -> Iterator[Diagnosis]:
-    """Certificates that end within days."""
-    ends: dict[str, float] = {}
+    """Report certificates that have expired, or expire within a few days."""
+    expiries: dict[str, float] = {}
     for page in pages:
         for setting, end_s in page.by("veltrix_certificate_not_after_timestamp_seconds", "setting").items():
-            ends[setting] = min(end_s, ends.get(setting, end_s))
-    for setting, end_s in ends.items():
+            expiries[setting] = min(end_s, expiries.get(setting, end_s))
+    for setting, end_s in expiries.items():
         days = (end_s - time.time()) / _DAY_S
         if days < _DAYS_LEFT:
-            said = f"ends in {days:.0f} days" if days > 0 else "has expired: connections fail"
+            state = f"ends in {days:.0f} days" if days > 0 else "has expired: connections fail"
             yield Diagnosis(
                 "certificates",
-                f"the certificate in {setting} {said}",
+                f"the certificate in {setting} {state}",
                 "renew it, and restart the processes one after the other",
             )
 
 
 def _late(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
-    """Partitions whose commands wait."""
+    """Report partitions whose oldest undecided command has waited at least `LATE_S`."""
     late = [row for row in partitions if row["oldest_s"] >= LATE_S]
     if not late:
         return

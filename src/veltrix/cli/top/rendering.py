@@ -30,11 +30,10 @@ _WORDING: Final = {
     "is no longer so$": "fails",
     "^was started anew$": "restarted",
 }
-"""The terminal's words for names and states that must stay as released in `--json`."""
+"""Display replacements for names and states whose spelling in `--json` must not change."""
 
 
 def rendered(frame: Frame, title: str) -> RenderableType:
-    """Render all parts."""
     parts: list[RenderableType] = [Text(title, style="bold"), Text(), _problems(frame), Text()]
     parts += [_services(frame), Text(), _flow(frame)]
     parts += [Text(), _partitions(frame)]
@@ -51,6 +50,7 @@ def _worded(text: str) -> str:
 
 
 def _table(*columns: str) -> Table:
+    """Create a table. A column name that starts with ">" is right-aligned."""
     table = Table(box=None, pad_edge=False, header_style="dim", padding=(0, 2, 0, 0))
     for column in columns:
         right = column.startswith(">")
@@ -63,9 +63,11 @@ def _problems(frame: Frame) -> RenderableType:
         return Text("problems: none", style="green")
     table = _table("problem", "remedy", "reported by")
     for row in frame.problems:
-        named = row["processes"]
-        by = ", ".join(named) if len(named) <= REPORTERS_SHOWN else f"{len(named)} processes"
-        table.add_row(Text(row["problem"], style="bold red"), Text(row["remedy"]), Text(by))
+        processes = row["processes"]
+        reporters = (
+            ", ".join(processes) if len(processes) <= REPORTERS_SHOWN else f"{len(processes)} processes"
+        )
+        table.add_row(Text(row["problem"], style="bold red"), Text(row["remedy"]), Text(reporters))
     return table
 
 
@@ -90,26 +92,28 @@ def _flow(frame: Frame) -> Table:
     times = Table(box=None, pad_edge=False, header_style="dim", padding=(0, 2, 0, 0))
     for name in ("latency", *frame.latencies):
         times.add_column(_worded(name), justify="left" if name == "latency" else "right")
-    for which in ("p50", "p99"):
-        times.add_row(which, *(_time(spread[which]) for spread in frame.latencies.values()))
+    for percentile in ("p50", "p99"):
+        times.add_row(
+            percentile, *(_time(percentiles[percentile]) for percentiles in frame.latencies.values())
+        )
     waiting = {name: value for name, value in frame.notices.items() if value}
-    said = ", ".join(f"{name} {value:,.0f}" for name, value in waiting.items() if not name.endswith("_s"))
+    counts = ", ".join(f"{name} {value:,.0f}" for name, value in waiting.items() if not name.endswith("_s"))
     oldest = frame.notices.get("oldest_pending_s", 0.0)
-    both = Table(box=None, pad_edge=False, show_header=False)
-    both.add_row(table)
-    both.add_row(times)
+    layout = Table(box=None, pad_edge=False, show_header=False)
+    layout.add_row(table)
+    layout.add_row(times)
     if frame.notices:
-        both.add_row(Text(f"notices: {said or 'none'}; the oldest pending one is {_time(oldest)} old"))
+        layout.add_row(Text(f"notices: {counts or 'none'}; the oldest pending one is {_time(oldest)} old"))
     if ages := frame.money["oldest_due_s"]:
         due = ", ".join(f"{kind} {_time(age_s)}" for kind, age_s in ages.items() if age_s >= LATE_S)
-        both.add_row(Text(f"oldest due work: {due or 'none'}"))
-        both.add_row(
+        layout.add_row(Text(f"oldest due work: {due or 'none'}"))
+        layout.add_row(
             Text(
                 f"money: {frame.money['refunds_unresolved']:,.0f} failed refunds are unresolved; "
                 f"the journal is {_time(frame.money['journal_lag_s'])} behind"
             )
         )
-    return both
+    return layout
 
 
 def _partitions(frame: Frame) -> Table:
@@ -166,8 +170,8 @@ def _incidents(frame: Frame) -> RenderableType:
     table = _table("incident", "until", "process", "description")
     for row in frame.incidents:
         until = "" if row["at"] == row["since"] else row["at"]
-        often = f" ({row['count']:,})" if row["count"] > 1 else ""
-        table.add_row(row["since"], until, row["process"], Text(f"{_worded(row['what'])}{often}"))
+        count = f" ({row['count']:,})" if row["count"] > 1 else ""
+        table.add_row(row["since"], until, row["process"], Text(f"{_worded(row['what'])}{count}"))
     return table
 
 

@@ -54,31 +54,35 @@ class Page:
     error: str = ""
     name: str = ""
     problems: list[Diagnosis] | None = None
-    """What the process says is wrong; None if its version does not tell."""
+    """The problems from `/readyz`, or None if the process does not report them."""
 
     def sum(self, name: str, **labels: str) -> float:
         """The sum of a metric over children with these labels."""
         wanted = set(labels.items())
-        return sum(value for have, value in self.samples.get(name, {}).items() if wanted <= set(have))
+        return sum(
+            value
+            for sample_labels, value in self.samples.get(name, {}).items()
+            if wanted <= set(sample_labels)
+        )
 
     def by(self, name: str, label: str) -> Mapping[str, float]:
         """The sums of a metric by one label."""
-        found: dict[str, float] = {}
-        for have, value in self.samples.get(name, {}).items():
-            key = dict(have).get(label, "")
-            found[key] = found.get(key, 0.0) + value
-        return found
+        sums: dict[str, float] = {}
+        for sample_labels, value in self.samples.get(name, {}).items():
+            key = dict(sample_labels).get(label, "")
+            sums[key] = sums.get(key, 0.0) + value
+        return sums
 
     def label(self, name: str, label: str) -> str:
         """A label of a metric with a single child, such as the version."""
-        return next((dict(have).get(label, "") for have in self.samples.get(name, {})), "")
+        return next((dict(sample_labels).get(label, "") for sample_labels in self.samples.get(name, {})), "")
 
 
 def fetch_all(urls: Iterable[str]) -> list[Page]:
     """Fetch the pages of all processes in parallel."""
-    listed = list(urls)
-    with ThreadPoolExecutor(max_workers=max(1, min(32, len(listed)))) as pool:
-        return list(pool.map(fetch, listed))
+    url_list = list(urls)
+    with ThreadPoolExecutor(max_workers=max(1, min(32, len(url_list)))) as pool:
+        return list(pool.map(fetch, url_list))
 
 
 def fetch(url: str) -> Page:
@@ -86,8 +90,8 @@ def fetch(url: str) -> Page:
     opener = build_opener(ProxyHandler({}))
     at_s = time.monotonic()
     try:
-        with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as answer:
-            text = answer.read(PAGE_MAX_BYTES).decode("utf-8", "replace")
+        with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as response:
+            text = response.read(PAGE_MAX_BYTES).decode("utf-8", "replace")
         page = Page(url, at_s, parsed(text))
     except (OSError, ValueError) as error:
         return Page(url, at_s, error=_said(error))
@@ -95,8 +99,8 @@ def fetch(url: str) -> Page:
         page.error = "answers, but is no process of Veltrix"
         return page
     try:
-        with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as answer:
-            document = json.loads(answer.read(PAGE_MAX_BYTES))
+        with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as response:
+            document = json.loads(response.read(PAGE_MAX_BYTES))
         page.hot = list(document["events"])[:HOT_MAX]
         page.hot_window_s = float(document["window_s"])
     except (OSError, ValueError, KeyError, TypeError):
@@ -109,8 +113,8 @@ def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
     """The problems in `/readyz`."""
     try:
         try:
-            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as answer:
-                text = answer.read(PAGE_MAX_BYTES)
+            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
+                text = response.read(PAGE_MAX_BYTES)
         except HTTPError as error:  # 503 has them too
             with error:
                 text = error.read(PAGE_MAX_BYTES)
@@ -125,12 +129,12 @@ def parsed(text: str) -> Samples:
     from prometheus_client.parser import text_string_to_metric_families
 
     lines = "\n".join(line for line in text.splitlines() if line.startswith(WANTED))
-    found: Samples = {}
+    samples: Samples = {}
     for family in text_string_to_metric_families(lines + "\n"):
         for sample in family.samples:
             labels = tuple(sorted(sample.labels.items()))
-            found.setdefault(sample.name, {})[labels] = sample.value
-    return found
+            samples.setdefault(sample.name, {})[labels] = sample.value
+    return samples
 
 
 def _said(error: Exception) -> str:

@@ -1,4 +1,7 @@
-"""Computes the view of `veltrix top` from the previous and the current metrics. Does no I/O."""
+"""Computes the view of `veltrix top` from the previous and the current metrics, without I/O.
+
+A page is one scrape of one process's metrics.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +89,6 @@ class Frame:
     money: MoneyFigures
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
@@ -99,7 +101,7 @@ class View:
     incidents: deque[dict[str, Any]] = field(default_factory=lambda: deque(maxlen=INCIDENTS_KEPT))
 
     def frame(self, pages: Sequence[Page], clock: str) -> Frame:
-        """The view of these pages; `clock` is the time shown for new incidents."""
+        """Compute the next frame from these pages. `clock` is the time shown for new incidents."""
         for page in pages:
             service = page.label("veltrix_build_info", "service")
             if service and not self.names.get(page.url):
@@ -109,12 +111,12 @@ class View:
         for before, page in pairs:
             for incident in _incidents(before, page):
                 self._keep(incident, clock)
-        both = [(before, now) for before, now in pairs if before is not None and _same(before, now)]
+        comparable = [(before, now) for before, now in pairs if before is not None and _same(before, now)]
         partitions = _partitions(pairs)
-        found = Frame(
+        frame = Frame(
             [_service(before, page) for before, page in pairs],
-            {name: _rate(both, metric, labels) for name, metric, labels in RATES},
-            {name: _quantiles(both, metric) for name, metric in LATENCIES},
+            {name: _rate(comparable, metric, labels) for name, metric, labels in RATES},
+            {name: _quantiles(comparable, metric) for name, metric in LATENCIES},
             partitions,
             _bounds(pages),
             _hot(pages),
@@ -124,17 +126,17 @@ class View:
             money_figures(pages),
         )
         self.before = {page.url: page for page in pages}
-        return found
+        return frame
 
-    def _keep(self, found: Incident, clock: str) -> None:
+    def _keep(self, incident: Incident, clock: str) -> None:
         """Add an incident, newest first. Repeated ones are merged, so that their cause stays visible."""
-        since, count = clock, found.times
-        for kept in list(self.incidents):
-            if count and (kept["process"], kept["what"]) == (found.process, found.what):
-                since, count = kept["since"], count + kept["count"]
-                self.incidents.remove(kept)
+        since, count = clock, incident.times
+        for earlier in list(self.incidents):
+            if count and (earlier["process"], earlier["what"]) == (incident.process, incident.what):
+                since, count = earlier["since"], count + earlier["count"]
+                self.incidents.remove(earlier)
         self.incidents.appendleft(
-            {"since": since, "at": clock, "process": found.process, "what": found.what, "count": count}
+            {"since": since, "at": clock, "process": incident.process, "what": incident.what, "count": count}
         )
 
 
@@ -148,23 +150,23 @@ def _delta(before: Page, now: Page, metric: str, **labels: str) -> float:
     return max(0.0, now.sum(metric, **labels) - before.sum(metric, **labels))
 
 
-def _rate(both: Sequence[tuple[Page, Page]], metric: str, labels: dict[str, str]) -> float | None:
+def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str, str]) -> float | None:
     rates = [
         _delta(before, now, metric, **labels) / (now.at_s - before.at_s)
-        for before, now in both
+        for before, now in comparable
         if metric in now.samples and now.at_s > before.at_s
     ]
     return round(sum(rates), 2) if rates else None
 
 
-def _quantiles(both: Sequence[tuple[Page, Page]], metric: str) -> dict[str, float | None]:
+def _quantiles(comparable: Sequence[tuple[Page, Page]], metric: str) -> dict[str, float | None]:
     """The median and the 99th percentile of what was measured between the pages, by buckets."""
     buckets: dict[float, float] = {}
-    for before, now in both:
+    for before, now in comparable:
         for labels, value in now.samples.get(f"{metric}_bucket", {}).items():
-            was = before.samples.get(f"{metric}_bucket", {}).get(labels, 0.0)
+            previous = before.samples.get(f"{metric}_bucket", {}).get(labels, 0.0)
             bound = float(dict(labels)["le"])
-            buckets[bound] = buckets.get(bound, 0.0) + max(0.0, value - was)
+            buckets[bound] = buckets.get(bound, 0.0) + max(0.0, value - previous)
     return {"p50": quantile(buckets, 0.5), "p99": quantile(buckets, 0.99)}
 
 
@@ -184,8 +186,8 @@ def quantile(buckets: dict[float, float], share: float) -> float | None:
 
 def _service(before: Page | None, page: Page) -> dict[str, Any]:
     ready = page.by("veltrix_ready", "check")
-    missed = [check for check, holds in ready.items() if not holds]
-    silent = [
+    failed_checks = [check for check, passes in ready.items() if not passes]
+    unreachable = [
         f"{ENGINES.get(engine, engine)} is silent"
         for engine, up in page.by("veltrix_engine_up", "engine").items()
         if not up
@@ -196,8 +198,12 @@ def _service(before: Page | None, page: Page) -> dict[str, Any]:
     return {
         "name": page.name,
         "url": page.url,
-        "state": "gone" if page.error else "ready" if ready and OPTIONAL.issuperset(missed) else "not ready",
-        "why": page.error or ", ".join([*missed, *silent]),
+        "state": "gone"
+        if page.error
+        else "ready"
+        if ready and OPTIONAL.issuperset(failed_checks)
+        else "not ready",
+        "why": page.error or ", ".join([*failed_checks, *unreachable]),
         "version": page.label("veltrix_build_info", "version"),
         "cpu": None if cpu is None else round(cpu, 3),
         "memory_bytes": page.sum("process_resident_memory_bytes") or None,
@@ -210,11 +216,11 @@ def _service(before: Page | None, page: Page) -> dict[str, Any]:
 
 def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any]]:
     """Owner and lag by partition; without an owner, registration's estimate."""
-    found: dict[str, dict[str, Any]] = {}
+    rows: dict[str, dict[str, Any]] = {}
     for _, page in pairs:
         oldest = page.by("veltrix_oldest_undecided_estimate_seconds", "partition")
         for partition, undecided in page.by("veltrix_undecided_estimate", "partition").items():
-            row = found.setdefault(partition, _partition(partition))
+            row = rows.setdefault(partition, _partition(partition))
             row["undecided"] = max(row["undecided"], undecided)
             row["oldest_s"] = max(row["oldest_s"], oldest.get(partition, 0.0))
     for before, page in pairs:
@@ -222,9 +228,13 @@ def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any
         oldest = page.by("veltrix_oldest_undecided_seconds", "partition")
         unpublished = page.by("veltrix_facts_unpublished", "partition")
         for partition, undecided in page.by("veltrix_undecided_commands", "partition").items():
-            row = found.setdefault(partition, _partition(partition))
-            was = before.by("veltrix_next_offset", "partition").get(partition) if before is not None else None
-            moved = None if was is None or before is None else offsets.get(partition, was) - was
+            row = rows.setdefault(partition, _partition(partition))
+            previous = (
+                before.by("veltrix_next_offset", "partition").get(partition) if before is not None else None
+            )
+            moved = (
+                None if previous is None or before is None else offsets.get(partition, previous) - previous
+            )
             span_s = page.at_s - before.at_s if before is not None else 0.0
             row |= {
                 "owner": page.name,
@@ -234,7 +244,7 @@ def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any
                 "next_offset": offsets.get(partition),
                 "per_second": round(moved / span_s, 2) if moved is not None and span_s > 0 else None,
             }
-    return sorted(found.values(), key=lambda row: int(row["partition"]))
+    return sorted(rows.values(), key=lambda row: int(row["partition"]))
 
 
 def _partition(partition: str) -> dict[str, Any]:
@@ -244,15 +254,15 @@ def _partition(partition: str) -> dict[str, Any]:
 
 def _bounds(pages: Sequence[Page]) -> list[dict[str, Any]]:
     """Limited resources in use, by utilization."""
-    found = []
+    rows = []
     for page in pages:
-        most = page.by("veltrix_bound_max", "bound")
+        maximums = page.by("veltrix_bound_max", "bound")
         for bound, used in page.by("veltrix_bound_used", "bound").items():
-            if used and most.get(bound):
-                share = used / most[bound]
-                found.append({"process": page.name, "bound": bound, "used": used, "max": most[bound],
+            if used and maximums.get(bound):
+                share = used / maximums[bound]
+                rows.append({"process": page.name, "bound": bound, "used": used, "max": maximums[bound],
                               "share": round(share, 4)})  # fmt: skip
-    return sorted(found, key=lambda row: -row["share"])
+    return sorted(rows, key=lambda row: -row["share"])
 
 
 def _hot(pages: Sequence[Page]) -> list[dict[str, Any]]:
@@ -261,23 +271,23 @@ def _hot(pages: Sequence[Page]) -> list[dict[str, Any]]:
     total: dict[str, dict[str, Any]] = {}
     for page in deciding or pages:
         for row in page.hot:
-            have = total.setdefault(row["event"], dict.fromkeys(row, 0) | {"event": row["event"]})
+            sums = total.setdefault(row["event"], dict.fromkeys(row, 0) | {"event": row["event"]})
             for name, value in row.items():
                 if name != "event":
-                    have[name] = round(have.get(name, 0) + value, 3)
+                    sums[name] = round(sums.get(name, 0) + value, 3)
     return sorted(total.values(), key=lambda row: -row["per_second"])[:10]
 
 
 def _notices(pages: Sequence[Page]) -> dict[str, float]:
-    found: dict[str, float] = {}
+    counts: dict[str, float] = {}
     for page in pages:
         if page.error:
             continue
         for status, count in page.by("veltrix_notices", "status").items():
-            found[status] = max(found.get(status, 0.0), count)  # each process counts the same store
+            counts[status] = max(counts.get(status, 0.0), count)  # each process counts the same store
         oldest_s = page.sum("veltrix_notice_oldest_pending_seconds")
-        found["oldest_pending_s"] = max(found.get("oldest_pending_s", 0.0), round(oldest_s, 3))
-    return found
+        counts["oldest_pending_s"] = max(counts.get("oldest_pending_s", 0.0), round(oldest_s, 3))
+    return counts
 
 
 def _incidents(before: Page | None, page: Page) -> list[Incident]:
@@ -291,16 +301,16 @@ def _incidents(before: Page | None, page: Page) -> list[Incident]:
         return [Incident(name, "answers")]
     if not _same(before, page):
         return [Incident(name, "was started anew")]
-    said = [
-        Incident(name, what, round(count))
-        for metric, labels, what in INCIDENTS
+    incidents = [
+        Incident(name, description, round(count))
+        for metric, labels, description in INCIDENTS
         if (count := _delta(before, page, metric, **labels))
     ]
     for metric, label, good, bad in STATES:
-        was, now = (each.by(metric, label) for each in (before, page))
-        said += [
-            Incident(name, f"{ENGINES.get(which, which)} {good if holds else bad}")
-            for which, holds in now.items()
-            if which in was and was[which] != holds
+        previous, now = (snapshot.by(metric, label) for snapshot in (before, page))
+        incidents += [
+            Incident(name, f"{ENGINES.get(subject, subject)} {good if passes else bad}")
+            for subject, passes in now.items()
+            if subject in previous and previous[subject] != passes
         ]
-    return said
+    return incidents

@@ -18,7 +18,10 @@ SMALL_WRITE: Final = "INSERT INTO _litestream_seq VALUES (1, 1) ON CONFLICT DO U
 
 
 class Checkpoints:
-    """Litestream takes a checkpoint when it captures a long WAL. Methods block, and raise `sqlite3.Error`."""
+    """The default checkpoint strategy, in which Litestream itself checkpoints a long WAL.
+
+    Methods block, and raise `sqlite3.Error`.
+    """
 
     log_level, busy_timeout = "error", "250ms"
 
@@ -55,7 +58,7 @@ class Checkpoints:
                 os.truncate(wal, _WAL_HEADER_BYTES + frames * frame_bytes)
 
     def _prepare(self, name: str) -> None:
-        """Create Litestream's tables, because Litestream hardly waits for the lock."""
+        """Create Litestream's tables in advance, because Litestream's lock timeout is very short."""
         self._writers[name].executescript(f"""
             CREATE TABLE IF NOT EXISTS _litestream_seq (id INTEGER PRIMARY KEY, seq INTEGER);
             CREATE TABLE IF NOT EXISTS _litestream_lock (id INTEGER);

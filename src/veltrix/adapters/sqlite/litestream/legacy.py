@@ -1,4 +1,4 @@
-"""Everything that only Litestream 0.5.10, and the replicas that it wrote, need.
+"""Workarounds for two defects of Litestream 0.5.10, and for the replicas that it wrote.
 
 - It captures the WAL and then checkpoints it, without blocking writers. A transaction between these steps
   never reaches the replica. So an open read transaction prevents every restart of a WAL, and ends only under
@@ -62,10 +62,10 @@ class GuardedCheckpoints(Checkpoints):
                 daemon.capture(file.path, limits.REPLICA_UPLOAD_S)  # before its position is overwritten
 
     def is_snapshot_pending(self, daemon: Daemon, name: str) -> bool:
-        """Whether the file's snapshot is due, or any snapshot is running.
+        """Return whether the file's snapshot is due, or any snapshot is running.
 
-        Each file has one turn after the start and one each day. The log tells when that begins, but only the
-        stack traces always tell when it has ended.
+        Litestream considers a snapshot of each file at startup and once a day. Its log shows when a snapshot
+        begins, but only its stack traces reliably show that it has ended.
         """
         soon_s = time.time() + limits.REPLICA_LOCK_S
         due_s = max(self._started_s, soon_s - soon_s % limits.REPLICA_SNAPSHOT_S)
@@ -74,7 +74,10 @@ class GuardedCheckpoints(Checkpoints):
         return b"Snapshot" in daemon.request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
 
     def restart_wal(self, daemon: Daemon, name: str) -> None:
-        """After an error, Litestream may have missed a transaction, and the session must end."""
+        """Capture and restart a WAL under the write lock.
+
+        After an error, Litestream may have missed a transaction, so the caller must end the session.
+        """
         writer = self._writers[name]
         writer.execute(f"PRAGMA journal_size_limit = {0 if name == VAULT else WAL_FILE_MAX_BYTES}")
         writer.execute("BEGIN IMMEDIATE")
@@ -112,7 +115,7 @@ class TolerantLitestream(Litestream):
             self._restore_complete_uploads(name, target, point)
 
     def _restore_complete_uploads(self, name: str, target: Path, point: int | str) -> None:
-        """Litestream cannot skip a file, so it gets a local replica with only the files to use."""
+        """Restore from a local copy of only the complete uploads, because Litestream cannot skip a file."""
         file, uploads = self.files[name], self.uploads(name)
         if isinstance(point, str):
             at = datetime.fromisoformat(point)

@@ -32,14 +32,14 @@ _WITH_LIFELINE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & 
 """Kills a command when its standard input is closed, so that it never outlives this process."""
 _LOGGED_FILE: Final = re.compile(r" db=(\S+)")
 _ERROR: Final = re.compile(" level=ERROR |^(panic|fatal error|Error): ")
-"""Its log also has the banner of an SFTP server."""
+"""Matches error lines. The log also contains other text, such as an SFTP server's banner."""
 _TOP_COMPACTION_FAILED: Final = re.compile('msg="compaction failed".* level=2 ')
 """Harmless: the next compaction repeats the work, and the lower level has all data."""
 _POLL_S: Final = 0.05
 
 
 class Upload(NamedTuple):
-    """A file with the transactions from `first` to `last`. Level 0 has single ones, which others merge."""
+    """A replica file with transactions `first` to `last`. Higher levels merge the files of level 0."""
 
     level: int
     last: int
@@ -49,7 +49,7 @@ class Upload(NamedTuple):
 
     @classmethod
     def parse(cls, row: str) -> Upload:
-        """`row` is from `litestream ltx`."""
+        """Parse one line of the output of `litestream ltx`."""
         level, first, last, size, created = row.split()
         return cls(int(level), int(last, 16), int(first, 16), int(size), datetime.fromisoformat(created))
 
@@ -71,7 +71,7 @@ class ReplicatedFile:
 
 
 class Supervision(Protocol):
-    """What differs between versions of Litestream while it replicates."""
+    """The version-specific settings and log checks for a running Litestream."""
 
     log_level: str
     busy_timeout: str
@@ -81,7 +81,7 @@ class Supervision(Protocol):
 
 
 class Litestream:
-    """`files` are by name. All methods block, and raise `Unavailable`."""
+    """Runs Litestream commands on `files`, keyed by name. Methods block, and raise `Unavailable`."""
 
     def __init__(self, files: Mapping[str, ReplicatedFile]) -> None:
         self.files = files
@@ -95,7 +95,7 @@ class Litestream:
         return set(map(Upload.parse, rows.splitlines()[1:]))
 
     def restore(self, name: str, target: Path, point: int | str, timeout_s: float | None = None) -> None:
-        """`point` is a transaction, or a time in RFC 3339. Changes nothing in the replica."""
+        """Restore a file to `point`, a transaction id or an RFC 3339 time, without changing the replica."""
         choice = ("-txid", f"{point:016x}") if isinstance(point, int) else ("-timestamp", point)
         self._run("restore", name, timeout_s, "-o", str(target), *choice)
 
@@ -129,7 +129,7 @@ class Litestream:
 
     @contextmanager
     def _configured(self, log_level: str = "error", busy_timeout: str = "1s") -> Iterator[Path]:
-        """Litestream's own timers for syncing are off, because `replicator.py` chooses time and order."""
+        """Yield a temporary config file. Sync timers are off, because `replicator.py` schedules uploads."""
         databases = [
             {
                 "path": str(file.path),
@@ -147,7 +147,7 @@ class Litestream:
             settings = {
                 "dbs": databases,
                 "socket": {"enabled": True, "path": f"{directory}/socket"},
-                "levels": [{"interval": f"{each}s"} for each in (compaction_s, snapshot_s / 48)],
+                "levels": [{"interval": f"{interval_s}s"} for interval_s in (compaction_s, snapshot_s / 48)],
                 "l0-retention": f"{4 * compaction_s}s",
                 "l0-retention-check-interval": f"{snapshot_s / 48}s",  # two requests for each file
                 "snapshot": {"interval": f"{snapshot_s}s", "retention": _NEVER},
@@ -173,14 +173,14 @@ class Daemon:
 
     @property
     def recent_error(self) -> str:
-        """What it has logged since its last compaction."""
+        """The latest error that Litestream logged within about one compaction interval, or ""."""
         return self._error if time.monotonic() - self._error_s < 1.5 * limits.REPLICA_COMPACTION_S else ""
 
     def require_running(self) -> None:
         if self._failure:
             raise Unavailable(self._failure)
         if self._process.poll() is not None:
-            self._reader.join(_POLL_S)  # for its last words
+            self._reader.join(_POLL_S)  # let the reader collect the final error
             raise Unavailable(f"Litestream has ended with code {self._process.returncode}: {self._error}")
 
     def wait_until_listening(self) -> None:
@@ -204,7 +204,7 @@ class Daemon:
     def close(self) -> None:
         """Kill Litestream. In a graceful stop it would upload once more, ahead of the manifest."""
         self._process.kill()
-        assert self._process.stdin is not None, "it is the lifeline"
+        assert self._process.stdin is not None, "the process was started with a stdin pipe"
         self._process.stdin.close()
         self._reader.join()
 
@@ -252,7 +252,7 @@ def _explained(error: str) -> str:
 
 
 def _environment() -> dict[str, str]:
-    """Litestream fails if `AWS_CA_BUNDLE` is set, but reads the same file from `SSL_CERT_FILE`."""
+    """Return Litestream's environment, with `AWS_CA_BUNDLE` (which makes it fail) as `SSL_CERT_FILE`."""
     environment = dict(os.environ)
     if bundle := environment.pop("AWS_CA_BUNDLE", ""):
         environment["SSL_CERT_FILE"] = bundle
@@ -261,11 +261,11 @@ def _environment() -> dict[str, str]:
 
 def _output(arguments: list[str], timeout_s: float | None = None) -> str:
     try:
-        done = subprocess.run(  # noqa: S603 - our own arguments
+        result = subprocess.run(  # noqa: S603 - our own arguments
             arguments, capture_output=True, text=True, check=False, timeout=timeout_s, env=_environment()
         )
     except subprocess.TimeoutExpired:
         raise Unavailable("the replica's storage does not respond; check replica.url") from None
-    if done.returncode:
-        raise Unavailable(_explained(done.stderr or done.stdout))
-    return done.stdout
+    if result.returncode:
+        raise Unavailable(_explained(result.stderr or result.stdout))
+    return result.stdout

@@ -1,12 +1,12 @@
-"""The layout of a replica, and its fence.
+"""The layout of a replica, and the check of which server owns it. A session is one run of Litestream.
 
     generations/SESSION/NAME.db/   Litestream's files. No two runs of Litestream share a folder.
     generations/SESSION.complete   Written once the session can be restored.
     files/                         Uploaded files, which all sessions share.
     NAME.db/                       Written by release 0.9.0.
 
-A restore reads the greatest complete session. A server writes only to its own session, and deletes only
-smaller ones, so a server that has not yet noticed its successor cannot damage the successor's data.
+A restore reads the newest complete session. A server writes only to its own session, and deletes only
+older ones, so a server that has not yet noticed its successor cannot damage the successor's data.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Superseded(Exception):
 
 
 class Replica:
-    """`files` are by name. Methods block, and raise `Unavailable`."""
+    """The replica of `files`, which are keyed by name. Methods block, and raise `Unavailable`."""
 
     def __init__(self, files: Mapping[str, ReplicatedFile], retention_s: float) -> None:
         self.files = files
@@ -68,7 +68,7 @@ class Replica:
         return sha256(topic_id.encode()).hexdigest()[:8]
 
     def require_owner(self, sessions: list[Session]) -> None:
-        """Raise `Superseded` for a later session, and `Mismatch` for other data's replica."""
+        """Raise `Superseded` if a later session exists, and `Mismatch` if the replica is of another log."""
         claim = Claim.load(self.directory)
         if not sessions:
             return
@@ -87,7 +87,10 @@ class Replica:
         raise Superseded(min(times_ms))
 
     def publish(self, session: Session) -> None:
-        """Mark a session as complete. The claim comes first, or the marker could fence its own writer."""
+        """Mark a session as complete.
+
+        The local claim is saved first, or this server could look superseded.
+        """
         claim = Claim(session, Claim.load(self.directory).inherited_ms)
         claim.save(self.directory)
         for storage in self.storages:

@@ -26,7 +26,7 @@ _DOCUMENTS: Final = "documents.db"
 
 
 class Replicator:
-    """Works in its own threads, and keeps `status` current. Ends after it has called `on_superseded`."""
+    """Replicates in background threads and keeps `status` current. Stops after calling `on_superseded`."""
 
     def __init__(self, replica: Replica, on_superseded: Callable[[], object] = lambda: None) -> None:
         urls, status = [storage.url for storage in replica.storages], Status.load(replica.directory)
@@ -47,7 +47,7 @@ class Replicator:
         threading.Thread(target=self._maintain, name="replica-maintenance", daemon=True).start()
 
     def stop(self) -> None:
-        """Upload the rest, unless that takes too long."""
+        """Stop after a final upload, waiting at most `limits.REPLICA_STOP_S`."""
         self._stopping.set()
         self._thread.join(limits.REPLICA_STOP_S)
         self._abandoned = True
@@ -55,7 +55,7 @@ class Replicator:
         remove_trial_copy(self._replica.directory)
 
     def _maintain(self) -> None:
-        """Restore on trial, and delete expired data only while that works."""
+        """Run trial restores periodically, and delete expired data only while they succeed."""
         status, pause_s = self.status, limits.REPLICA_FIRST_TRIAL_S
         while not self._stopping.wait(pause_s):
             pause_s = limits.REPLICA_TRIAL_RETRY_S
@@ -95,7 +95,10 @@ class Replicator:
             self._stopping.wait(pause_s)
 
     def _next_session(self) -> Session:
-        """Also fails while the storage is away, before any WAL is held."""
+        """Prepare the storage and return a new session.
+
+        Unreachable storage fails here, before a WAL is held.
+        """
         replica, last = self._replica, Claim.load(self._replica.directory).session
         replica.require_owner(replica.sessions())
         for storage in replica.storages:
@@ -125,7 +128,10 @@ class Replicator:
 
 
 class _Uploader:
-    """Runs one session, which begins with a full copy of each database. `transactions` are those uploaded."""
+    """Uploads one session, which begins with a full copy of each database.
+
+    `transactions` maps each file name to its last uploaded transaction.
+    """
 
     def __init__(self, replica: Replica, session: Session, stack: ExitStack) -> None:
         self._replica, self.session = replica, session
@@ -155,7 +161,7 @@ class _Uploader:
         self._copying = self._copying or self.pool.submit(self._copy_files, now_ms, self._version(_DOCUMENTS))
         self._check_fence()
         self._upload_databases(now_ms, is_last=is_last)
-        if self._copying.done() or is_last or not self._is_published:  # large files delay no order
+        if self._copying.done() or is_last or not self._is_published:  # otherwise do not wait for files
             copying, self._copying = self._copying, None
             self._files_ms = copying.result()
         if not self._is_published:
@@ -169,8 +175,11 @@ class _Uploader:
         self._checkpoints.shorten_wals(self.daemon)
 
     def _check_fence(self) -> None:
-        """Look for a successor, and for this session's marker. A disk is checked in every round, because
-        Litestream would continue below an empty mount point, and leave a gap in the real replica."""
+        """Check that no other server has taken over, and that this session's marker still exists.
+
+        A directory is checked in every round, because Litestream would keep writing to an empty mount point
+        and leave a gap in the real replica.
+        """
         is_due = time.monotonic() >= self._fence_due_s
         for storage in reversed(self._replica.storages):
             if is_due or isinstance(storage, DirectoryStorage):
@@ -183,7 +192,10 @@ class _Uploader:
             self._fence_due_s = time.monotonic() + limits.REPLICA_IDLE_FENCE_S
 
     def _upload_databases(self, now_ms: int, *, is_last: bool) -> None:
-        """The ledger changes most, and a restore decides its missing end again, so it goes less often."""
+        """Upload the changed databases, and then the log with the manifest.
+
+        The ledger is uploaded less often: it changes most, and a restore can rebuild its tail from the log.
+        """
         names = self._paths.keys() - {LOG}
         if not is_last and time.monotonic() < self._ledger_due_s:
             names.discard(_LEDGER)

@@ -1,6 +1,6 @@
-"""Deletes from a replica what no restore within the retention period needs, and with it erased keys.
+"""Deletes replica data that is past the retention period, including old copies of erased keys.
 
-Litestream's own retention is off, because it knows only the running session.
+Litestream's own retention is off, because it covers only the running session.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _DELETED_FILES: Final = "deleted-files.json"
 
 
 def expire(replica: Replica, running: Session) -> None:
-    """Does nothing unless the running session owns the replica. Blocks, and raises `Unavailable`."""
+    """Delete expired data if the running session owns the replica. Blocks, and raises `Unavailable`."""
     sessions, cutoff_s = replica.sessions(), time.time() - replica.retention_s
     if sessions[-1:] != [running]:
         return
@@ -51,14 +51,14 @@ def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
 
 
 def _expire_files(replica: Replica, cutoff_s: float) -> None:
-    """An uploaded file stays for the retention period after its deletion was noticed."""
-    note = replica.directory / _DELETED_FILES
-    noted_s = json.loads(note.read_bytes()) if note.exists() else {}
+    """Remove uploaded files from the replica one retention period after their deletion was noticed."""
+    state_file = replica.directory / _DELETED_FILES
+    noticed_s = json.loads(state_file.read_bytes()) if state_file.exists() else {}
     deleted = (
         set(replica.storage.names(FILES)) - stored_names(replica.directory) - needed_names(replica.directory)
     )
-    deleted_s = {name: noted_s.get(name, time.time()) for name in deleted}
-    write_durably(note, json.dumps(deleted_s).encode())
+    deleted_s = {name: noticed_s.get(name, time.time()) for name in deleted}
+    write_durably(state_file, json.dumps(deleted_s).encode())
     for name in deleted:
         if deleted_s[name] < cutoff_s:
             replica.storage.remove(f"{FILES}/{name}")

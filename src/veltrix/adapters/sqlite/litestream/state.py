@@ -1,4 +1,4 @@
-"""What a data directory remembers about its replica."""
+"""The replication state that is stored in the data directory: the last session and the status."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Session(NamedTuple):
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """The directory's last session, and the log time until which its restore had the previous generation."""
+    """The directory's last session, and the log time up to which it restored the previous generation."""
 
     session: Session = Session()
     inherited_ms: int = 0
@@ -53,7 +53,7 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class Status(msgspec.Struct):
-    """The replica at `urls` has everything before `synced_ms`, and `error` says why it has no more.
+    """The status of the replica at `urls`: complete up to `synced_ms`, with the last upload `error`.
 
     `restored_ms` is the last successful trial restore, and `restore_error` says why a later one failed.
     `emptied_ms` is when the replica was last found deleted. A time of 0 means never.

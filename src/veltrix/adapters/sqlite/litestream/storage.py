@@ -39,7 +39,7 @@ class Storage(ABC):
     level_folder = "ltx/{}"
 
     def __init__(self, url: str, login: dict[str, str | None] | None = None) -> None:
-        """`login` has the names of Litestream's settings."""
+        """Set up the destination. The keys of `login` are names of Litestream settings."""
         self.url = url
         self._login = login or {}
         self._connection = ExitStack()
@@ -84,7 +84,10 @@ class DirectoryStorage(Storage):
         return {"path": f"{self.url}/{path}"}
 
     def prepare(self, folder: str, *, is_new: bool) -> None:
-        """An upload that is under way when a disk is unmounted recreates directories, but not the marker."""
+        """Create the folder, after checking the marker file that shows that the disk is mounted.
+
+        An upload that is running when the disk is unmounted recreates directories, but not the marker.
+        """
         with self._root() as root:
             if is_new or (root.is_dir() and not (root / folder).exists()):
                 root.mkdir(0o700, parents=True, exist_ok=True)
@@ -161,7 +164,7 @@ class SftpStorage(Storage):
 
     @contextmanager
     def _request(self, path: str) -> Iterator[tuple[SFTPClient, str]]:
-        """The client, which serves one thread at a time, and the absolute path."""
+        """Yield the client, locked for this thread, and the absolute path."""
         from paramiko import SFTPError, SSHException  # few installations need it
 
         url = urlsplit(self.url)
@@ -198,7 +201,7 @@ class S3Storage(Storage):
     level_folder = "{:04x}"
 
     def prepare(self, folder: str, *, is_new: bool) -> None:
-        """S3 has no folders."""
+        """Do nothing, because S3 has no folders."""
 
     def names(self, folder: str) -> list[str]:
         with self._request(folder) as (client, bucket, key):
@@ -217,7 +220,7 @@ class S3Storage(Storage):
             client.put_object(Bucket=bucket, Key=key, Body=content)
 
     def remove(self, path: str) -> None:
-        """Objects are deleted singly, because providers disagree about the checksum of a bulk deletion."""
+        """Delete objects one by one, because providers disagree about the checksum of a bulk deletion."""
         with self._request(path) as (client, bucket, key):
             pages = client.get_paginator("list_objects_v2").paginate(Bucket=bucket, Prefix=f"{key}/")
             for child in filter(None, [*pages.search("Contents[].Key"), key]):
@@ -225,7 +228,7 @@ class S3Storage(Storage):
 
     @contextmanager
     def _request(self, path: str) -> Iterator[tuple[Any, str, str]]:
-        """The client, the bucket and the key."""
+        """Yield the client, the bucket and the object key for `path`."""
         from botocore.exceptions import BotoCoreError, ClientError  # few installations need it
 
         options = s3_options(self.url)

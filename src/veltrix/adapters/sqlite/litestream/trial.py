@@ -1,4 +1,4 @@
-"""Restores the replica on trial, because successful uploads do not prove that it is usable."""
+"""Runs trial restores, because successful uploads do not prove that the replica is usable."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ _FOLDER: Final = "trial-restore"
 
 
 def restore_on_trial(litestream: Litestream, transactions: Mapping[str, int]) -> str:
-    """Returns the first error. `transactions` follows the uploads. Needs disk space for one file at a time.
+    """Restore and check each file in turn, and return the first error message, or "".
 
-    A file gets two attempts, because compactions remove uploads meanwhile.
+    The uploader keeps updating `transactions`. Each file gets two attempts, because a concurrent compaction
+    can remove uploads.
     """
     for name in list(transactions):
         if _attempt(litestream, name, transactions[name]) and (

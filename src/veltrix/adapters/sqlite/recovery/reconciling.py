@@ -1,4 +1,4 @@
-"""Adjusts database files that are from different moments. Nothing else may write to them meanwhile."""
+"""Reconciles database files restored from different points in time. Requires exclusive write access."""
 
 from __future__ import annotations
 
@@ -50,7 +50,10 @@ def is_ledger_ahead(directory: Path) -> bool:
 
 
 def skip_key_ids(directory: Path) -> None:
-    """Continue far beyond the lost keys. The distance is random, because a backup can be restored twice."""
+    """Advance the vault's key ids far past any that were lost in the restore.
+
+    The distance is random, because a backup can be restored twice.
+    """
     distance = limits.RESTORE_SKIPPED_KEYS + secrets.randbelow(1_000 * limits.RESTORE_SKIPPED_KEYS)
     with closing(connect_existing(directory / "vault.db")) as connection:
         connection.execute(

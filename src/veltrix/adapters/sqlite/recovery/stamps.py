@@ -1,7 +1,7 @@
-"""A counter in each database, which shows that one file is older than the others.
+"""Writes a counter (a stamp) into each database, to detect a file that is older than the others.
 
-Stamps are even. While the files get the next one, the log has the odd number in between, so a crash raises
-no false alarm.
+Stamps are even. During an update the log holds the odd number between the old and the new stamp, so a crash
+causes no false alarm.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from veltrix.ports.errors import Unavailable
 
 SIDE_DATABASES: Final = ("notices.db", "outreach.db", "access.db", "members.db", "documents.db")
 _COMPARED: Final = (*SIDE_DATABASES, "vault.db")
-"""Ledger, journal and coordinator catch up by themselves."""
+"""The files compared with the log. Ledger, journal and coordinator catch up by themselves."""
 
 
 class Stamp(NamedTuple):
@@ -30,7 +30,7 @@ def stamp_of(path: Path) -> Stamp:
 
 
 def stamp_all(directory: Path) -> None:
-    """Declare that the files belong together. Blocks, and raises `PortError`."""
+    """Write the next stamp to all files. Blocks, and raises `PortError`."""
     number, now_ms = _expected(directory).start + 2, int(time.time() * 1000)
     for name, value in (("log.db", number - 1), *((name, number) for name in (*_COMPARED, "log.db"))):
         path, stamp = directory / name, Stamp(value, now_ms)
@@ -63,7 +63,7 @@ class Stamper:
 
 
 def outdated_databases(directory: Path) -> list[str]:
-    """Those that are missing, or older than the log."""
+    """Return the names of the databases that are missing or older than the log."""
     if number := _expected(directory).start:
         return [name for name in _COMPARED if stamp_of(directory / name).number < number]
     # Release 0.8.0 has no stamps, but creates the journal last. Earlier releases lacked some of the files.
