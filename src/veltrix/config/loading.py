@@ -48,20 +48,22 @@ def load(
     `overrides` is {key: (option, text)}. No other code reads the environment.
     """
     environ = os.environ if environ is None else environ
-    here = Path.cwd()
+    cwd = Path.cwd()
     path = _file_of(file, environ, system)
     layers = [
         read_file(path) if path else ({}, []),
-        read_environment(environ, here),
-        read_options(overrides or {}, here),
+        read_environment(environ, cwd),
+        read_options(overrides or {}, cwd),
     ]
-    problems = [problem for _, found in layers for problem in found]
-    given: dict[str, Given] = {}
+    problems = [problem for _, layer_problems in layers for problem in layer_problems]
+    raw_values: dict[str, Given] = {}
     for values, _ in layers:
-        given |= values
-    values, wrong = _checked(given)
-    problems += wrong
-    origins = {key: given[key].origin if key in given else Origin(Source.DEFAULT) for key in SETTINGS}
+        raw_values |= values
+    values, invalid = _checked(raw_values)
+    problems += invalid
+    origins = {
+        key: raw_values[key].origin if key in raw_values else Origin(Source.DEFAULT) for key in SETTINGS
+    }
     problems += _derive(values, origins, environ)
     problems += contradictions(values, origins)
     if problems:
@@ -70,28 +72,29 @@ def load(
 
 
 def read_sections(file: Path) -> dict[str, dict[str, Any]]:
-    """The values of a file for another machine, as they are written. Each value is checked on its own, and no
-    other file is opened. Raises `ConfigError`."""
-    given, problems = read_file(file)
-    if problems := problems + _checked(given)[1]:
+    """Return the raw values of a configuration file meant for another machine.
+
+    Each value is validated on its own, and no other file is opened. Raises `ConfigError`.
+    """
+    raw_values, problems = read_file(file)
+    if problems := problems + _checked(raw_values)[1]:
         raise ConfigError(problems)
     sections: dict[str, dict[str, Any]] = {}
-    for key, entry in given.items():
+    for key, entry in raw_values.items():
         section, _, name = key.partition(".")
         sections.setdefault(section, {})[name] = entry.value
     return sections
 
 
 def _file_of(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
-    """The configuration file: as given, else the user's own if it exists, else that of this machine's
-    service, so that commands find its data."""
+    """Return the explicitly named file, else the user's, else that of the system service."""
     if file is not None:
         return file
     if named := environ.get(FILE_VARIABLE):
         return Path(named)
-    own = _xdg(environ, "XDG_CONFIG_HOME", ".config")
-    candidate = own / "veltrix" / "veltrix.toml" if own else None
-    return next((each for each in (candidate, system) if each and _is_there(each)), None)
+    config_home = _xdg(environ, "XDG_CONFIG_HOME", ".config")
+    candidate = config_home / "veltrix" / "veltrix.toml" if config_home else None
+    return next((path for path in (candidate, system) if path and _is_there(path)), None)
 
 
 def _is_there(file: Path) -> bool:
@@ -116,16 +119,16 @@ def state_directory(environ: Mapping[str, str] | None = None) -> Path | None:
     return state / "veltrix" if state else None
 
 
-def _checked(given: Mapping[str, Given]) -> tuple[dict[str, Any], list[Problem]]:
+def _checked(raw_values: Mapping[str, Given]) -> tuple[dict[str, Any], list[Problem]]:
     """All values, with defaults. Invalid values are reported and replaced by the default."""
     values = {key: setting.default for key, setting in SETTINGS.items()}
     problems: list[Problem] = []
-    for key, (value, origin, base) in given.items():
+    for key, (value, origin, base) in raw_values.items():
         setting = SETTINGS[key]
         try:
             values[key] = setting.kind.parse(value, base)
-        except Wrong as wrong:
-            problems.append(Problem(key, shown(value, setting), str(origin), wrong.what, wrong.remedy))
+        except Wrong as error:
+            problems.append(Problem(key, shown(value, setting), str(origin), error.what, error.remedy))
     return values, problems
 
 
@@ -140,9 +143,9 @@ def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping
                 Problem("data.directory", "", "", "has no default without a home directory", remedy)
             )
             home = Path("/")
-        own = Path(environ.get("HOME", "/"))
-        # The service's user lives in its data directory: versions before 0.4 named it only in the unit.
-        values["data.directory"] = own if (own / "log.db").is_file() else home / "veltrix"
+        user_home = Path(environ.get("HOME", "/"))
+        # The service user's home is the data directory. Before 0.4, only the systemd unit set it.
+        values["data.directory"] = user_home if (user_home / "log.db").is_file() else home / "veltrix"
     if values["notification.spool_directory"] is None:
         values["notification.spool_directory"] = values["data.directory"] / "spool"
     if values["smtp.port"] is None:

@@ -649,21 +649,18 @@ class Share:
     description: str = "number from 0 to 1"
 
     def parse(self, value: Any, base: Path) -> float:
-        """Rejects other types and numbers outside 0 to 1."""
         del base
         if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= 1:
             raise Wrong("is not a number from 0 to 1", _REMEDY)
         return float(value)
 
     def from_text(self, text: str) -> Any:
-        """A decimal number."""
         try:
             return float(text)
         except ValueError:
             raise Wrong("is not a number from 0 to 1", _REMEDY) from None
 
     def show(self, value: float) -> float:
-        """The number."""
         return value
 
 
@@ -738,7 +735,7 @@ class Setting(NamedTuple):
 
     @property
     def variable(self) -> str:
-        """The environment variable that sets it."""
+        """The name of the setting's environment variable."""
         return f"{ENVIRONMENT_PREFIX}{self.section}_{self.name}".upper()
 
 

@@ -28,7 +28,7 @@ class ReplicaUrl(Plain):
     description: str = "`s3://` or `sftp://` URL, or a directory"
 
     def parse(self, value: Any, base: Path) -> str:
-        """A directory becomes an absolute path."""
+        """Validate a replica destination, making a directory absolute."""
         text = Text().parse(value, base).removeprefix("file://")
         if ":" not in text.partition("/")[0]:
             return str(FilePath().parse(text, base))

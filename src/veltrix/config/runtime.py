@@ -1,6 +1,6 @@
 """Cluster settings: which settings can change while processes run, and how changes are checked.
 
-`changed` checks a change completely before it is stored. Processes apply the valid part of it (`overlaid`),
+`apply_assignments` validates a change before it is stored. Processes apply its valid part (`apply_valid`),
 because older and newer versions may not know all keys.
 """
 
@@ -50,8 +50,8 @@ def changed(config: Config, current: Mapping[str, Any], assignments: Sequence[st
             try:
                 value = SETTINGS[key].kind.from_text(text)
                 values[key] = SETTINGS[key].kind.show(SETTINGS[key].kind.parse(value, Path()))
-            except Wrong as wrong:
-                problems.append(Problem(key, shown(text), "", wrong.what, wrong.remedy))
+            except Wrong as error:
+                problems.append(Problem(key, shown(text), "", error.what, error.remedy))
     if problems:
         raise ConfigError(problems)
     checked(config, values)
@@ -79,19 +79,22 @@ def overlaid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list[Pr
             setting = SETTINGS[key]
             try:
                 parsed = setting.kind.parse(value, Path())
-            except Wrong as wrong:
-                problem = Problem(key, shown(value), _WHERE, wrong.what, wrong.remedy)
+            except Wrong as error:
+                problem = Problem(key, shown(value), _WHERE, error.what, error.remedy)
             else:
                 sections.setdefault(setting.section, {})[setting.attribute] = parsed
         if problem is not None:
             problems.append(problem)
-    built = {name: replace(getattr(config, name), **given) for name, given in sections.items()}
+    built = {name: replace(getattr(config, name), **overrides) for name, overrides in sections.items()}
     overlay = replace(config, **built)
-    known = {key: getattr(getattr(overlay, one.section), one.attribute) for key, one in SETTINGS.items()}
+    effective_values = {
+        key: getattr(getattr(overlay, setting.section), setting.attribute)
+        for key, setting in SETTINGS.items()
+    }
     origins = {
         key: Origin(Source.FILE, _WHERE) if key in values else Origin(Source.DEFAULT) for key in SETTINGS
     }
-    problems += contradictions(known, origins)
+    problems += contradictions(effective_values, origins)
     return overlay, problems
 
 

@@ -55,9 +55,9 @@ class Problem:
     remedy: str
 
     def __str__(self) -> str:
-        given = f" = {self.value}" if self.value else ""
+        value = f" = {self.value}" if self.value else ""
         place = f"{self.where}: " if self.where else ""
-        return f"{place}{self.key}{given} {self.message}; {self.remedy}"
+        return f"{place}{self.key}{value} {self.message}; {self.remedy}"
 
 
 class ConfigError(Exception):
@@ -114,16 +114,16 @@ _ASSIGNMENT = re.compile(r"\s*([A-Za-z0-9_.\-\"' ]+?)\s*=")
 
 def lines_of(text: str) -> dict[str, int]:
     """The line number of each `section` and `section.key` in a TOML text, where simple parsing finds it."""
-    found: dict[str, int] = {}
+    line_numbers: dict[str, int] = {}
     section = ""
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
             section = _plain(header[1])
-            found.setdefault(section, number)
+            line_numbers.setdefault(section, number)
         elif assignment := _ASSIGNMENT.match(line):
             key = _plain(assignment[1])
-            found.setdefault(f"{section}.{key}" if section else key, number)
-    return found
+            line_numbers.setdefault(f"{section}.{key}" if section else key, number)
+    return line_numbers
 
 
 def _plain(name: str) -> str:
@@ -143,8 +143,8 @@ def read_file(path: Path) -> tuple[dict[str, Given], list[Problem]]:
         return {}, [_file_problem(path, "is a directory", "set a file")]
     except OSError as error:
         remedy = "run this command as root, or as the user of the service" if path == SYSTEM_FILE else ""
-        said = f"cannot be read ({error.strerror})"
-        return {}, [_file_problem(path, said, remedy or "make it readable")]
+        message = f"cannot be read ({error.strerror})"
+        return {}, [_file_problem(path, message, remedy or "make it readable")]
     except UnicodeDecodeError:
         return {}, [_file_problem(path, "is not UTF-8 text", "save it as UTF-8")]
     try:
@@ -160,20 +160,20 @@ def _file_problem(path: Path, message: str, remedy: str) -> Problem:
 
 def _syntax_problem(path: Path, text: str, error: Exception) -> Problem:
     """The error of the TOML parser, with its line number."""
-    said = str(error) if isinstance(error, ValueError) else "Nested too deeply"
-    place = re.search(r"\(at line (\d+), column (\d+)\)", said)
+    message = str(error) if isinstance(error, ValueError) else "Nested too deeply"
+    place = re.search(r"\(at line (\d+), column (\d+)\)", message)
     if place:
         where = f"{path}:{place[1]}"
     else:
-        where = f"{path}:{len(text.splitlines())}" if "end of document" in said else str(path)
-    said = re.sub(r"\s*\(at [^)]*\)", "", said)
-    return Problem("the file", "", where, f"is not valid TOML: {said}", "correct that line")
+        where = f"{path}:{len(text.splitlines())}" if "end of document" in message else str(path)
+    message = re.sub(r"\s*\(at [^)]*\)", "", message)
+    return Problem("the file", "", where, f"is not valid TOML: {message}", "correct that line")
 
 
 def _values_of(
     path: Path, document: Mapping[str, Any], lines: Mapping[str, int]
 ) -> tuple[dict[str, Given], list[Problem]]:
-    given: dict[str, Given] = {}
+    raw_values: dict[str, Given] = {}
     problems: list[Problem] = []
 
     def where(key: str) -> str:
@@ -190,28 +190,28 @@ def _values_of(
             for name, value in table.items():
                 key = f"{section}.{name}"
                 if key in SETTINGS:
-                    given[key] = Given(value, Origin(Source.FILE, where(key)), path.absolute().parent)
+                    raw_values[key] = Given(value, Origin(Source.FILE, where(key)), path.absolute().parent)
                 else:
                     problems.append(_unknown_key(section, name, value, where(key)))
-    return given, problems
+    return raw_values, problems
 
 
 def _unknown_section(section: str, value: Any, where: str) -> Problem:
-    homes = [setting.section for setting in SETTINGS.values() if setting.name == section]
-    near = close_to(section, SECTIONS)
-    if homes and not isinstance(value, dict):
-        return Problem(section, "", where, "is outside a section", f"move it to [{homes[0]}]")
-    remedy = f"did you mean [{near}]?" if near else f"the sections are {', '.join(SECTIONS)}"
+    matching_sections = [setting.section for setting in SETTINGS.values() if setting.name == section]
+    suggestion = close_to(section, SECTIONS)
+    if matching_sections and not isinstance(value, dict):
+        return Problem(section, "", where, "is outside a section", f"move it to [{matching_sections[0]}]")
+    remedy = f"did you mean [{suggestion}]?" if suggestion else f"the sections are {', '.join(SECTIONS)}"
     return Problem(f"[{section}]", "", where, "is not a known section", remedy)
 
 
 def _unknown_key(section: str, name: str, value: Any, where: str) -> Problem:
     names = [setting.name for setting in SETTINGS.values() if setting.section == section]
-    homes = [setting.section for setting in SETTINGS.values() if setting.name == name]
-    if near := close_to(name, names):
-        remedy = f"did you mean {near}?"
-    elif homes:
-        remedy = f"did you mean the one in [{homes[0]}]?"
+    matching_sections = [setting.section for setting in SETTINGS.values() if setting.name == name]
+    if suggestion := close_to(name, names):
+        remedy = f"did you mean {suggestion}?"
+    elif matching_sections:
+        remedy = f"did you mean the one in [{matching_sections[0]}]?"
     else:
         remedy = f"the keys of [{section}] are {', '.join(names)}"
     text = "********" if looks_secret(name) else shown(value)
@@ -222,7 +222,7 @@ def _unknown_key(section: str, name: str, value: Any, where: str) -> Problem:
 def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, Given], list[Problem]]:
     """The values of `VELTRIX_…` variables, and errors for unknown ones."""
     by_variable = {setting.variable: setting for setting in SETTINGS.values()}
-    given: dict[str, Given] = {}
+    raw_values: dict[str, Given] = {}
     problems: list[Problem] = []
     for variable, text in sorted(environ.items()):
         if not variable.startswith(ENVIRONMENT_PREFIX) or variable in NO_SETTINGS:
@@ -231,16 +231,22 @@ def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, 
         if setting is None:
             problems.append(_unknown_variable(variable, text, by_variable))
         else:
-            _take(setting, text, Origin(Source.ENVIRONMENT, variable), base, given, problems)
-    return given, problems
+            _take(setting, text, Origin(Source.ENVIRONMENT, variable), base, raw_values, problems)
+    return raw_values, problems
 
 
 def _unknown_variable(variable: str, text: str, known: Mapping[str, Setting]) -> Problem:
     # Compare without the common prefix, which makes all names similar.
     by_rest = {name.removeprefix(ENVIRONMENT_PREFIX).lower(): name for name in [*known, FILE_VARIABLE]}
     rest = variable.removeprefix(ENVIRONMENT_PREFIX).lower()
-    near = next((name for name in by_rest if name.endswith(f"_{rest}")), None) or close_to(rest, by_rest)
-    remedy = f"did you mean {by_rest[near]}?" if near else "unset it (veltrix config reference lists all)"
+    suggestion = next((name for name in by_rest if name.endswith(f"_{rest}")), None) or close_to(
+        rest, by_rest
+    )
+    remedy = (
+        f"did you mean {by_rest[suggestion]}?"
+        if suggestion
+        else "unset it (veltrix config reference lists all)"
+    )
     value = "********" if looks_secret(variable) else shown(text)
     return Problem(variable, value, "environment", "is not a known variable", remedy)
 
@@ -249,11 +255,11 @@ def read_options(
     overrides: Mapping[str, tuple[str, str]], base: Path
 ) -> tuple[dict[str, Given], list[Problem]]:
     """The values of command-line options: {key: (option, text)}."""
-    given: dict[str, Given] = {}
+    raw_values: dict[str, Given] = {}
     problems: list[Problem] = []
     for key, (option, text) in overrides.items():
-        _take(SETTINGS[key], text, Origin(Source.COMMAND_LINE, option), base, given, problems)
-    return given, problems
+        _take(SETTINGS[key], text, Origin(Source.COMMAND_LINE, option), base, raw_values, problems)
+    return raw_values, problems
 
 
 def _take(
@@ -261,12 +267,12 @@ def _take(
     text: str,
     origin: Origin,
     base: Path,
-    given: dict[str, Given],
+    raw_values: dict[str, Given],
     problems: list[Problem],
 ) -> None:
     from veltrix.config.kinds import Wrong
 
     try:
-        given[setting.key] = Given(setting.kind.from_text(text), origin, base)
-    except Wrong as wrong:
-        problems.append(Problem(setting.key, shown(text, setting), str(origin), wrong.what, wrong.remedy))
+        raw_values[setting.key] = Given(setting.kind.from_text(text), origin, base)
+    except Wrong as error:
+        problems.append(Problem(setting.key, shown(text, setting), str(origin), error.what, error.remedy))

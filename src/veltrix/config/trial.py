@@ -1,4 +1,6 @@
-"""Cuts a copy from `veltrix restore --trial` off from everybody that the original contacts."""
+"""Isolates a trial copy (`veltrix restore --trial`) from the people and services that the original
+contacts.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,10 @@ def is_trial(config: Config) -> bool:
 
 
 def isolated(config: Config) -> Config:
-    """Links lead to the copy, and mails go to its spool. Organizers' servers are refused like webhooks."""
+    """Return the configuration with outbound connections disabled.
+
+    Links point to the copy, and mails go to its spool. Organizers' own servers are blocked like webhooks.
+    """
     return replace(
         config,
         http=replace(config.http, public_url=None),

@@ -57,7 +57,7 @@ def parse_size_bytes(text: str) -> int:
 
 
 def _show(amount: Decimal, units: dict[str, Decimal]) -> str:
-    """In the largest unit that leaves a whole number, else in the smallest one."""
+    """Format an amount in the largest unit that gives a whole number, else in the smallest."""
     smallest = min(units, key=units.__getitem__)
     for unit in sorted(units, key=units.__getitem__, reverse=True):
         count = amount / units[unit]

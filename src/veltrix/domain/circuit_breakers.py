@@ -46,7 +46,7 @@ class Target:
 
 
 def succeeded(target: Target, now_ms: int) -> Target:
-    """It answered, so the breaker closes. A disabled destination stays disabled."""
+    """Close the breaker after a successful delivery. A disabled destination stays disabled."""
     if target.state is TargetState.DISABLED:
         return target
     if target.state is TargetState.CLOSED:
@@ -69,10 +69,9 @@ def failed(
     give_up_s: float | None = None,
     pause_max_s: float = limits.BREAKER_PAUSE_MAX_S,
 ) -> Target:
-    """It did not answer, or not usefully. After several such failures the breaker opens, for at most
-    `pause_max_s` until the next probe.
+    """Count a failure. Repeated failures open the breaker, for at most `pause_max_s` until the next probe.
 
-    With `give_up_s`, a destination that has only failed for that long is disabled.
+    With `give_up_s`, a destination that has failed continuously for that long is disabled.
     """
     if target.state is TargetState.DISABLED:
         return target
@@ -96,24 +95,24 @@ def failed(
 
 
 def probing(target: Target, until_ms: int) -> Target:
-    """One notice is sent to test the destination. All others wait until it has a result or its lease ends."""
+    """Start a probe with one notice. All others wait until it has a result or its lease ends."""
     return replace(target, state=TargetState.HALF_OPEN, blocked_until_ms=until_ms)
 
 
 def unprobed(target: Target) -> Target:
-    """The probe ended without an answer of the destination, so another one may start."""
+    """Allow another probe, after one ended without a response from the destination."""
     return replace(target, blocked_until_ms=0) if target.state is TargetState.HALF_OPEN else target
 
 
 def throttled(target: Target, until_ms: int) -> Target:
-    """It asked for a pause until then. That it answered shows that it works."""
+    """Pause deliveries until `until_ms` at the destination's request, without counting a failure."""
     if target.state is TargetState.DISABLED or until_ms <= target.blocked_until_ms:
         return target
     return replace(target, blocked_until_ms=until_ms)
 
 
 def disabled(target: Target, now_ms: int, why: str) -> Target:
-    """It answered that it is gone, or it failed for too long."""
+    """Disable a destination that is gone or has failed for too long."""
     if target.state is TargetState.DISABLED:
         return target
     return replace(
@@ -127,7 +126,7 @@ def disabled_detail(why: str) -> str:
 
 
 def enabled(target: Target, now_ms: int) -> Target:
-    """An operator enabled it again."""
+    """Reset a destination that an operator has enabled again."""
     return Target(target.name, since_ms=now_ms, version=target.version)
 
 
@@ -135,8 +134,8 @@ def room(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) -> int:
     """How many notices may be sent now. `paced_ms` is the time up to which the rate is used (a token bucket
     as a single number: the generic cell rate algorithm). PostgreSQL computes the same in
     `notification.claim`."""
-    each_ms = 1000 / rate_per_s
-    return max(0, int((now_ms + burst * each_ms - max(paced_ms, now_ms)) / each_ms + 1e-6))
+    interval_ms = 1000 / rate_per_s
+    return max(0, int((now_ms + burst * interval_ms - max(paced_ms, now_ms)) / interval_ms + 1e-6))
 
 
 def paced(paced_ms: float, now_ms: int, rate_per_s: float, sent: int) -> float:

@@ -15,7 +15,7 @@ from veltrix.domain.events.event import AccessCode, EventSpec
 from veltrix.domain.orders.registration import Registration
 
 MOVED: Final = "~"
-"""Precedes the name of a code that came along from another date. The use counts there, and not here."""
+"""Prefix of a code carried over by a rebooking. Its use is counted at the original occurrence."""
 _BITS: Final = 48
 _INVITATIONS: Final = "#invited"  # no batch has such a key
 
@@ -30,15 +30,15 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
         return spec.access_code(name)
     for batch in spec.code_batches:
         if batch.batch == key:
-            known = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
-            if not known or int(number) >= batch.count or str(int(number)) != number:
+            is_number = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
+            if not is_number or int(number) >= batch.count or str(int(number)) != number:
                 return None
             return replace(batch.effect, hash=name, uses=1)
     return None
 
 
 def locked_categories(spec: EventSpec) -> frozenset[str]:
-    """The categories that can only be had with a code; "" stands for the whole event."""
+    """Return the keys of the ticket types that require a code; "" stands for the whole event."""
     if not spec.codes_by_category:
         return frozenset([""]) if spec.access_codes else frozenset()
     locked = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code}

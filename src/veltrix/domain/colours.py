@@ -42,33 +42,33 @@ def is_colour(text: str) -> bool:
 @lru_cache(maxsize=1_024)
 def shades_of(colour: str) -> Shades:
     """The readable shades of a colour."""
-    given = _rgb(colour)
-    light = _readable(given, _BLACK, _LIGHT_PAPER)
-    dark = _readable(given, _WHITE, _DARK_PAPER)
+    original = _rgb(colour)
+    light = _readable(original, _BLACK, _LIGHT_PAPER)
+    dark = _readable(original, _WHITE, _DARK_PAPER)
     return Shades(_text(light), _text(_WHITE), _text(dark), _text(_DARK_INK))
 
 
-def contrast(one: str, other: str) -> float:
+def contrast(first: str, second: str) -> float:
     """The contrast ratio of two colours, from 1 to 21 (WCAG 2.2)."""
-    return _contrast(_rgb(one), _rgb(other))
+    return _contrast(_rgb(first), _rgb(second))
 
 
-def _readable(colour: RGB, towards: RGB, paper: RGB) -> RGB:
-    """The colour, mixed with as little of `towards` as makes it readable on `paper`."""
+def _readable(colour: RGB, towards: RGB, background: RGB) -> RGB:
+    """The colour, mixed with as little of `towards` as makes it readable on `background`."""
     for step in range(_STEPS + 1):
         mixed = _mixed(colour, towards, step / _STEPS)
-        if _contrast(mixed, paper) >= _CONTRAST:
+        if _contrast(mixed, background) >= _CONTRAST:
             return mixed
     return towards
 
 
-def _mixed(one: RGB, other: RGB, share: float) -> RGB:
-    red, green, blue = (round(a + (b - a) * share) for a, b in zip(one, other, strict=True))
+def _mixed(first: RGB, second: RGB, share: float) -> RGB:
+    red, green, blue = (round(a + (b - a) * share) for a, b in zip(first, second, strict=True))
     return red, green, blue
 
 
-def _contrast(one: RGB, other: RGB) -> float:
-    darker, lighter = sorted((_luminance(one), _luminance(other)))
+def _contrast(first: RGB, second: RGB) -> float:
+    darker, lighter = sorted((_luminance(first), _luminance(second)))
     return (lighter + 0.05) / (darker + 0.05)
 
 

@@ -49,7 +49,7 @@ class TicketLink(NamedTuple):
 
 
 _BY_CONTACT: Final = 1 << 31
-"""A bit of the time in an offer, which it does not need."""
+"""An unused bit of an offer's expiry time, which stores `by_contact`."""
 
 
 class Offer(NamedTuple):
@@ -79,7 +79,7 @@ class InvitationLink(NamedTuple):
 
 
 class TicketCode(NamedTuple):
-    """The content of a ticket code: a seat of an event, and a tag that must still be verified."""
+    """The content of a ticket code: the ticket's number (`seat`), and a tag that must still be verified."""
 
     seat: int
     tag: bytes
@@ -94,18 +94,20 @@ class Receipt(NamedTuple):
 
 
 def _until(until_h: int, *, by_contact: bool) -> bytes:
-    """The time of an offer, and who made it."""
+    """Encode an offer's expiry time and its `by_contact` flag."""
     return (until_h + by_contact * _BY_CONTACT).to_bytes(4, "big")
 
 
 def _halves() -> Iterator[tuple[int, int]]:
-    """For groups of eight times five bits, in 64 bits each: in each step, the halves that move up, and by
-    how much: the factor, less one for what stays."""
+    """Yield the (mask, factor) steps with which `_encode` spreads 5-bit groups over whole bytes.
+
+    Adding `(value & mask) * factor` shifts the upper half of each lane left, so the factor is 2**shift - 1.
+    """
     size = 8
     while size > 1:
-        moves = ((1 << size // 2 * 5) - 1) << size // 2 * 5
+        mask = ((1 << size // 2 * 5) - 1) << size // 2 * 5
         yield (
-            sum(moves << lane * size * 8 for lane in range(_GROUPS_MAX * 8 // size)),
+            sum(mask << lane * size * 8 for lane in range(_GROUPS_MAX * 8 // size)),
             (1 << size // 2 * 3) - 1,
         )
         size //= 2
@@ -143,7 +145,7 @@ class _Tags:
 
 
 class Signer:
-    """Creates and verifies all of these strings with one secret of at least 32 bytes."""
+    """Creates and verifies links, ticket codes and tokens with one secret of at least 32 bytes."""
 
     __slots__ = (
         "_bounces",
@@ -193,16 +195,16 @@ class Signer:
         return hmac.compare_digest(link.tag, self._links.of(raw_of(link.registration), holder))
 
     def mail_code(self, registration: str, holder: int, person: str) -> str:
-        """What only the mails to this contact contain, so that it shows that they arrive."""
+        """Return a code that appears only in mails to this contact, and so proves that they receive them."""
         return _encode(self._mail_codes.of(raw_of(registration) + person.encode(), holder)).lower()
 
     def seat_link(self, registration: str, seat: int, holder: int) -> str:
-        """The private link of a single ticket, for its attendee; `holder` is the seat's holder version."""
+        """Return the private link of ticket number `seat`, for that ticket's holder version."""
         raw = raw_of(registration) + seat.to_bytes(4, "big")
         return SEAT_LINK_PREFIX + _encode(raw + self._seat_links.of(raw, holder)).lower()
 
     def read_seat_link(self, text: str) -> TicketLink | None:
-        """The content of such a link, or None if the text does not have the format of one."""
+        """Parse a ticket link; None if it is malformed."""
         raw = _decode(text, SEAT_LINK_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
         if raw is None:
             return None
@@ -210,7 +212,7 @@ class Signer:
         return TicketLink(REGISTRATION + raw[:_ID_BYTES].hex(), number, raw[_ID_BYTES + 4 :])
 
     def seat_link_holds(self, link: TicketLink, holder: int) -> bool:
-        """Whether the link belongs to the current holder of the seat."""
+        """Whether the link belongs to the ticket's current holder."""
         raw = raw_of(link.registration) + link.seat.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
 
@@ -221,7 +223,7 @@ class Signer:
         return ORDER_LINK_PREFIX + _encode(raw + self._order_links.of(raw, holder)).lower()
 
     def read_order_link(self, text: str) -> Link | None:
-        """The content of such a link, or None if the text does not have the format of one."""
+        """Parse an order link; None if it is malformed."""
         raw = _decode(text, ORDER_LINK_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
@@ -237,8 +239,10 @@ class Signer:
         *,
         by_contact: bool = False,
     ) -> str:
-        """An offer to take over a ticket. It ends when the registration or the seat changes hands: `holders`
-        are their holder versions."""
+        """Return an offer to take over a ticket.
+
+        `holders` are the holder versions of the registration and the ticket; a change of either voids it.
+        """
         raw = raw_of(registration) + seat.to_bytes(4, "big") + _until(until_h, by_contact=by_contact)
         return OFFER_PREFIX + _encode(raw + self._offers.of(raw + _holders(holders))).lower()
 
@@ -261,26 +265,26 @@ class Signer:
         return hmac.compare_digest(offer.tag, self._offers.of(raw + _holders(holders)))
 
     def payer(self, registration: str, holder: int) -> str:
-        """Lets somebody pay for a registration, and nothing else."""
+        """Return a token that only allows paying for a registration."""
         raw = raw_of(registration)
         return PAYER_PREFIX + _encode(raw + self._payers.of(raw, holder)).lower()
 
     def read_payer(self, text: str) -> Link | None:
-        """The content of such a text, or None if it does not have the format of one."""
+        """Parse a payer token; None if it is malformed."""
         raw = _decode(text, PAYER_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
     def payer_holds(self, link: Link, holder: int) -> bool:
-        """Whether it was made for the registration's current holder."""
+        """Whether the payer token was created for the registration's current holder."""
         return hmac.compare_digest(link.tag, self._payers.of(raw_of(link.registration), holder))
 
     def preview(self, event: str, number: int) -> str:
-        """The link that shows a draft. Another number makes another one."""
+        """Return the preview link of a draft. Each `number` gives a different link."""
         raw = raw_of(event)
         return PREVIEW_PREFIX + _encode(raw + self._previews.of(raw, number)).lower()
 
     def read_preview(self, text: str) -> Preview | None:
-        """The content of such a link, or None if the text does not have the format of one."""
+        """Parse a preview link; None if it is malformed."""
         raw = _decode(text, PREVIEW_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Preview(EVENT + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
@@ -295,7 +299,7 @@ class Signer:
         return INVITATION_PREFIX + _encode(raw + self._invitations.of(raw + person.encode())).lower()
 
     def read_invitation(self, text: str) -> InvitationLink | None:
-        """The content of such a link, or None if the text does not have the format of one."""
+        """Parse an invitation link; None if it is malformed."""
         raw = _decode(text, INVITATION_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
         if raw is None:
             return None
@@ -307,7 +311,7 @@ class Signer:
         return hmac.compare_digest(link.tag, self._invitations.of(raw + person.encode()))
 
     def ticket(self, event: str, seat: int, holder: int) -> str:
-        """The ticket code of a seat for its current holder."""
+        """Return the code of ticket number `seat` for its current holder."""
         number = seat.to_bytes(4, "big")
         return TICKET_PREFIX + _encode(number + self._tickets.of(raw_of(event) + number, holder))
 
@@ -320,18 +324,18 @@ class Signer:
 
     @staticmethod
     def seat_of(text: str) -> int | None:
-        """The number of the seat in a ticket code, or in its first half; None if the text is neither."""
+        """Return the ticket number in a ticket code or its first half; None if the text is neither."""
         code = "".join(text.split()).upper()
-        begun = code[len(TICKET_PREFIX) :]
-        if not code.startswith(TICKET_PREFIX) or len(begun) < _SEAT_LETTERS or not begun.isalnum():
+        payload = code[len(TICKET_PREFIX) :]
+        if not code.startswith(TICKET_PREFIX) or len(payload) < _SEAT_LETTERS or not payload.isalnum():
             return None
         try:
-            return int.from_bytes(base64.b32decode(begun[:_SEAT_LETTERS] + "=")[:4], "big")
+            return int.from_bytes(base64.b32decode(payload[:_SEAT_LETTERS] + "=")[:4], "big")
         except ValueError:
             return None
 
     def ticket_holds(self, ticket: TicketCode, event: str, holder: int) -> bool:
-        """Whether the code belongs to the current holder of a seat of this event."""
+        """Whether the code belongs to the current holder of a ticket for this event."""
         payload = raw_of(event) + ticket.seat.to_bytes(4, "big")
         return hmac.compare_digest(ticket.tag, self._tickets.of(payload, holder))
 
@@ -358,13 +362,13 @@ class Signer:
         return CHOICE_PREFIX + _encode(raw + self._choices.of(raw + _choice(organizer, category))).lower()
 
     def read_choice(self, text: str, organizer: str, category: str) -> str | None:
-        """The hash of the address in such a token; None if it is invalid for this organizer and category."""
+        """Return the address hash in an unsubscribe token, or None if the token is invalid."""
         raw = _decode(text, CHOICE_PREFIX, _ID_BYTES + _TAG_BYTES)
         if raw is None:
             return None
         address, tag = raw[:_ID_BYTES], raw[_ID_BYTES:]
-        wanted = self._choices.of(address + _choice(organizer, category))
-        return address.hex() if hmac.compare_digest(tag, wanted) else None
+        expected_tag = self._choices.of(address + _choice(organizer, category))
+        return address.hex() if hmac.compare_digest(tag, expected_tag) else None
 
     def bounce(self, notice: str) -> str:
         """A token in the envelope sender of a mail, which identifies the notice when the mail bounces."""
@@ -372,7 +376,7 @@ class Signer:
         return BOUNCE_PREFIX + _encode(raw + self._bounces.of(raw)).lower()
 
     def read_bounce(self, text: str) -> str | None:
-        """The notice's id; None if the token is invalid."""
+        """Return the notice id in a bounce token; None if the token is invalid."""
         raw = _decode(text, BOUNCE_PREFIX, _ID_BYTES + _TAG_BYTES)
         if raw is None:
             return None
@@ -388,7 +392,7 @@ def short_event(event: str) -> str:
 
 
 def read_short_event(text: str) -> str | None:
-    """The id of an event in this spelling; None if the text is none."""
+    """Parse the result of `short_event` into an event id; None if it is malformed."""
     raw = _decode(text, "", _ID_BYTES)
     return None if raw is None else EVENT + raw.hex()
 
@@ -401,7 +405,7 @@ def ticket_url(base_url: str, event: str, ticket: str) -> str:
 
 
 def _holders(holders: tuple[int, int]) -> bytes:
-    return b"".join(each.to_bytes(4, "big") for each in holders)
+    return b"".join(version.to_bytes(4, "big") for version in holders)
 
 
 def _choice(organizer: str, category: str) -> bytes:
@@ -416,8 +420,8 @@ def _encode(raw: bytes) -> str:
     """
     groups = (len(raw) + 4) // 5
     spread = int.from_bytes(b"\0\0\0".join(_CUTS[groups](raw.ljust(groups * 5, b"\0"))), "big")
-    for moves, factor in _HALVES:
-        spread += (spread & moves) * factor
+    for mask, factor in _HALVES:
+        spread += (spread & mask) * factor
     text = spread.to_bytes(groups * 8, "big").translate(_ALPHABET)
     return str(text[: (len(raw) * 8 + 4) // 5], "ascii")
 

@@ -58,7 +58,7 @@ def _adopt_rules(context: Context, body: AdoptRules) -> Decided:
 
 
 def _correct_time(context: Context, body: CorrectTime) -> Decided:
-    """`judge` has moved log time already. That is the whole effect."""
+    """Return no facts: the command's only effect is on log time, which `judge` has already corrected."""
     return Decided([])
 
 
@@ -108,10 +108,10 @@ def log_time(previous_ms: int, append_ms: int, stamp_ms: int | None) -> int:
 
 
 def corrected_time(previous_ms: int, append_ms: int, stamp_ms: int | None, ledger_ms: int) -> int:
-    """Log time after `correct_time`: the middle one of the log's clock, the sender's and the ledger's.
+    """Return log time after `correct_time`: the median of the log's, the sender's and the ledger's clock.
 
-    So one wrong clock cannot move it. It goes back only if it is far ahead: small differences between clocks
-    are normal, and it is enough to wait for them.
+    One wrong clock therefore cannot move it. Log time goes back only if it is far ahead; small differences
+    between clocks are normal and resolve themselves.
     """
     if stamp_ms is None or min(append_ms, stamp_ms, ledger_ms) < 0:
         return previous_ms
@@ -147,9 +147,9 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         event.event.organizer != envelope.organizer or event.event.status is EventStatus.DELETED
     ):
         event = None  # for this organizer, events of others do not exist
-    most = rules.limits.PROMOTIONS_PER_DECISION
-    due = _promote(rules, state, event, now_ms, most, offering=False)
-    left = most - len(due)
+    max_promotions = rules.limits.PROMOTIONS_PER_DECISION
+    due = _promote(rules, state, event, now_ms, max_promotions, offering=False)
+    remaining = max_promotions - len(due)
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         due += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     decided = _decide(step, state, event, envelope, offset, now_ms)
@@ -162,7 +162,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         for fact in following.facts:
             _apply(rules, state, event, fact, now_ms)
         decided = Decided(decided.facts + following.facts, decided.refusal, decided.detail, following.then)
-    seated = _promote(rules, state, event, now_ms, left, offering=True) if offering else []
+    seated = _promote(rules, state, event, now_ms, remaining, offering=True) if offering else []
     facts = [*due, *decided.facts, *seated]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, decided)
@@ -174,7 +174,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
     more = event is not None and (
-        (len(seated) == left and _can_promote(state, event, now_ms, offering=offering))
+        (len(seated) == remaining and _can_promote(state, event, now_ms, offering=offering))
         or is_drawing(event.event, now_ms)
     )
     return Judgement(decision, facts, more)
@@ -268,7 +268,7 @@ def _first_decision(
     partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: Decided
 ) -> Decision:
     """The record of a command's first decision, without the numbers of its facts."""
-    body, own = envelope.body, decided.facts[0] if decided.facts else None
+    body, first_fact = envelope.body, decided.facts[0] if decided.facts else None
     if decided.refusal is None:
         box = getattr(body, "box", None)
         key_id = None if box is None else box.key_id
@@ -276,15 +276,15 @@ def _first_decision(
         key_id = unused_keys(envelope)
     if type(body) is AttributeKey and decided.refusal is None:
         key_id = body.key_id
-    if own is None:
+    if first_fact is None:
         subject = getattr(body, "registration", "") or envelope.event
-    elif own.registration is not None:
-        subject = own.registration.id
+    elif first_fact.registration is not None:
+        subject = first_fact.registration.id
         second = decided.facts[min(1, len(decided.facts) - 1)]
         if second.kind is FactKind.REGISTRATION_RECEIVED and second.registration is not None:
             subject = second.registration.id  # by which the ledger finds the registrations of a person
     else:
-        subject = own.event
+        subject = first_fact.event
     return Decision(  # positional arguments take half the time, and every command gets a decision
         partition,
         offset,
@@ -296,7 +296,7 @@ def _first_decision(
         decided.refusal,
         decided.detail,
         envelope.organizer,
-        envelope.event or (own.event if own is not None else ""),
+        envelope.event or (first_fact.event if first_fact is not None else ""),
         subject,
         getattr(body, "person", None),
         key_id,
@@ -345,19 +345,25 @@ def unused_keys(envelope: Envelope) -> str | None:
 
 
 def _promote(
-    rules: RuleSet, state: PartitionState, event: EventState | None, now_ms: int, most: int, *, offering: bool
+    rules: RuleSet,
+    state: PartitionState,
+    event: EventState | None,
+    now_ms: int,
+    limit: int,
+    *,
+    offering: bool,
 ) -> list[Fact]:
-    if event is None or not event.waiting.parties or not most:
+    if event is None or not event.waiting.parties or not limit:
         return []
     may_lapse = rules.ends_lapsed and event.lapses.are_possible
     if event.settled and not offering and not (may_lapse and event.first_lapsed(now_ms)):
         return []
     promoted: list[Fact] = []
-    while facts := rules.promotions(event, now_ms, most - len(promoted), offering=offering):
+    while facts := rules.promotions(event, now_ms, limit - len(promoted), offering=offering):
         for fact in facts:
             _apply(rules, state, event, fact, now_ms)
         promoted += facts
-        if not rules.promotes_in_rounds or len(promoted) == most:
+        if not rules.promotes_in_rounds or len(promoted) == limit:
             event.settled = False
             return promoted
         # Parties with a seat now wait for their add-ons, so there is another round.

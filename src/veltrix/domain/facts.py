@@ -121,7 +121,7 @@ APPLICATION_WITHDRAWN: Final = "application_withdrawn"
 """The reason of a cancellation that ended an application."""
 
 APPLICATION_REPLACED: Final = "application_replaced"
-"""The same, because its address has accepted an invitation. It leads to no notice."""
+"""The reason of cancelling an application whose address accepted an invitation. It leads to no notice."""
 
 DRAWN: Final = "drawn"
 """The reason why an entry is confirmed, held or waitlisted."""
@@ -141,7 +141,7 @@ ENTRY_REFUSED: Final = "entry_refused"
 """The reason of a cancellation because the entry's confirmation was refused. It leads to no notice."""
 
 INVITATION_DECLINED: Final = "invitation_declined"
-"""The reason of a cancellation by a no to the invitation."""
+"""The reason of a cancellation because the invitation was declined."""
 
 MAILBOX_VERIFIED: Final = "mailbox_verified"
 """The reason why a provisional order is confirmed, or held for the usual time. Also why an entry that is
@@ -187,7 +187,7 @@ INVOICE_ISSUED: Final = "invoice_issued"
 """The reason of a change that only wrote or cancelled an invoice."""
 
 SPOTS_CHANGED: Final = "spots_changed"
-"""The reason of a move that only gave tickets other spots. `previous` has the old ones."""
+"""The reason of a move that only changed tickets' seats. `previous` has the old ones."""
 
 TICKET_ADDED: Final = "ticket_added"
 """The reason of a change by which the organizer added a ticket."""
@@ -199,8 +199,10 @@ MISTAKEN: Final = "mistaken"
 """The reason of a recorded payment that takes back what was recorded by mistake."""
 
 DATE_CHANGED: Final = "date_changed"
-"""The reason of what happens because somebody takes another date, or to several dates at once: their money
-goes along or back, and they give up the first ones. The contact has one notice about everything."""
+"""The reason of changes caused by a rebooking, or made to several occurrences at once.
+
+The contact gets a single notice about all of them.
+"""
 
 REFUND_PROGRESS: Final = "refund_progress"
 """The reason of a change by which a refund began or was cancelled. It leads to no notice."""
@@ -220,7 +222,10 @@ MONEY_RETURNS: Final = "money_returns"
 """The reason of a change by which the organizer decided to give money back. It leads to no notice."""
 
 REFUND_OWED: Final = "refund_owed"
-"""The same, where the organizer has to send the money. People are told, because it may need their account."""
+"""The reason of a refund decision that the organizer must pay out manually.
+
+The payer is notified, because their bank details may be needed.
+"""
 
 DAY_REFUND: Final = "day_refund"
 """The reason of a change that lowered prices for a cancelled day. Its notice is the one about that day."""
@@ -229,14 +234,13 @@ MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""
 
 KEPT_TOGETHER: Final = "kept_together"
-"""The same for one of several dates. It leads to no notice: one mail is about all."""
+"""Like `MONEY_KEPT`, for one of several occurrences. It leads to no notice: one mail covers all."""
 
 CARD_USED: Final = "card_used"
-"""The reason of a change by which a visit was taken from a card, or given back to it. It leads to no
-notice."""
+"""The reason of a change that used or returned a visit of a pass. It leads to no notice."""
 
 CARD_CORRECTED: Final = "card_corrected"
-"""The reason of a change by which the organizer corrected what is left of a card. It leads to no notice."""
+"""The reason of a change by which the organizer corrected what is left of a pass. It leads to no notice."""
 
 WITHDRAWN: Final = "withdrawn"
 """The reason of a cancellation by which somebody withdrew from the contract, as the law allows."""
@@ -245,13 +249,13 @@ CALLED_OFF: Final = "called_off"
 """The reason of a confirmation by money that came after the event was cancelled. Nobody is invited to it."""
 
 SLOT_CANCELLED: Final = "slot_cancelled"
-"""The reason of a cancellation because the seat's time slot does not take place."""
+"""The reason of a cancellation because the ticket's time slot does not take place."""
 
 DAYS_CANCELLED: Final = "days_cancelled"
 """The reason of a cancellation because none of the ticket's days takes place."""
 
 LAPSED: Final = "lapsed"
-"""The reason of a cancellation because a waiting seat can no longer be used."""
+"""The reason of a cancellation because a waitlisted ticket can no longer be used."""
 
 MOVED_ROW: Final = "slots."
 """Among the changed fields of an event, it precedes the key of a row of slots with a new time or place."""
@@ -286,7 +290,7 @@ class Fact:
     """One thing that happened. `kind` determines which fields are set.
 
     `skipped` names up to `limits.SKIPPED_SHOWN` parties that a promotion skipped, one for each party size.
-    `seat` is the seat concerned. `previous_person` is set by a transfer, so that both people are notified.
+    `seat` is a ticket's number. `previous_person` is set by a transfer, so that both people are notified.
     `charges` and `entries` are its rows of the journal. After `restored_ms`, `seat` is the event's next one.
     The `reason` of a fact about one day of an event, a reminder too, is that day's key.
     """

@@ -1,5 +1,4 @@
-"""Ids of events, registrations and so on. They sort by time and derive from the command that created the
-thing.
+"""Time-sortable ids of events, registrations and other entities, derived from the creating command.
 
 An id is `prefix + hex(time 48 bit | partition 16 bit | hash 64 bit)`. The time is the decision's log time.
 The partition routes later commands without a lookup. The hash comes from the command id, so that replaying a
@@ -72,16 +71,16 @@ def entity_id(prefix: str, time_ms: int, partition: int, command: str) -> str:
     return f"{prefix}{time_ms << 16 | partition:016x}{digest.hexdigest()}"
 
 
-def received_id(registration: str, seat: int) -> str:
+def received_id(registration: str, ticket_number: int) -> str:
     """The id of the registration that a ticket becomes when it is passed on. A ticket leaves its registration
     only once."""
     digest = _ENTITY_DIGESTS[REGISTRATION].copy()
-    digest.update(f"{registration}/{seat}".encode())
+    digest.update(f"{registration}/{ticket_number}".encode())
     return registration[: len(REGISTRATION) + _HEX_CHARS // 2] + digest.hexdigest()
 
 
 def is_id(prefix: str, value: str) -> bool:
-    """Whether `value` has the format of an id with this prefix. The thing may still not exist."""
+    """Whether `value` is a well-formed id with this prefix."""
     body = value.removeprefix(prefix)
     return value.startswith(prefix) and len(body) == _HEX_CHARS and not body.strip("0123456789abcdef")
 

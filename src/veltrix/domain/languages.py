@@ -48,9 +48,9 @@ def best_tag(wanted: Iterable[str], offered: Iterable[str]) -> str | None:
     """
     tags = tuple(offered)
     for tag in wanted:
-        found = _closest(tag, tags)
-        if found is not None:
-            return found
+        closest = _closest(tag, tags)
+        if closest is not None:
+            return closest
     return None
 
 
@@ -60,18 +60,18 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
     if wanted in offered:
         return wanted
     parts = _parts(wanted)
-    best, most = None, (False, False, -1)
+    best, best_score = None, (False, False, -1)
     for tag in offered:
         others = _parts(tag)
         if others[0] != parts[0]:
             continue
         shared = next(
-            (at for at, (one, other) in enumerate(zip(parts, others, strict=False)) if one != other),
+            (index for index, (part, other) in enumerate(zip(parts, others, strict=False)) if part != other),
             min(len(parts), len(others)),
         )
-        alike = _script(parts) == _script(others), shared == len(others), shared
-        if alike > most:
-            best, most = tag, alike
+        score = _script(parts) == _script(others), shared == len(others), shared
+        if score > best_score:
+            best, best_score = tag, score
     return best
 
 

@@ -17,9 +17,9 @@ BODY_MAX_BYTES: Final = 64 * 1024
 IMPORT_MAX_BYTES: Final = 64 * 1024 * 1024
 IMPORT_MAX_ROWS: Final = 100_000
 IMPORT_IN_FLIGHT: Final = 256
-IMPORT_STATUSES_MAX: Final = 40  # that the organizer maps
-IMPORT_GUESS_ROWS: Final = 200  # whose cells say what a column is
-IMPORT_TICKET_NAMES_MAX: Final = 100  # that the organizer maps
+IMPORT_STATUSES_MAX: Final = 40  # distinct values that the organizer can map
+IMPORT_GUESS_ROWS: Final = 200  # rows sampled to detect a column's meaning
+IMPORT_TICKET_NAMES_MAX: Final = 100  # distinct values that the organizer can map
 IMPORT_TICKET_NAME_MAX_CHARS: Final = 200
 HEADER_VALUE_MAX_CHARS: Final = 256
 PUBLIC_KEY_MIN_BITS: Final = 128
@@ -27,10 +27,10 @@ WAIT_DEFAULT_S: Final = 10.0
 WAIT_MAX_S: Final = 60.0
 PAGE_DEFAULT_ROWS: Final = 50
 GOOGLE_TOKEN_MAX_CHARS: Final = 1_800  # longer ones may not fit the address bar
-PHONES_PER_PASS_MAX: Final = 10  # that hear of its changes
+PHONES_PER_PASS_MAX: Final = 10  # devices notified of a wallet pass's changes
 PASSES_PER_PHONE_MAX: Final = 200
 WALLET_UPDATES_AT_ONCE: Final = 20
-FAULTS_MAX: Final = 50  # that an answer names
+FAULTS_MAX: Final = 50  # validation errors in one response
 ORGANIZERS_ON_START_PAGE: Final = 20
 PAGE_MAX_ROWS: Final = 500
 
@@ -381,7 +381,7 @@ PAYOUT_PAGES_MAX: Final = 50  # that are added up for a page; files have all
 OWN_ACCOUNTS_FRESH_S: Final = 30
 """How long a process caches the bank accounts of an organizer's events."""
 OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
-"""For how many organizers."""
+"""The number of organizers whose bank accounts are cached."""
 REFUND_FILE_MAX_PEOPLE: Final = 2_000
 ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
 PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
@@ -426,7 +426,7 @@ REPLICA_RETENTION_S: Final = 7 * 86_400.0
 REPLICA_RETENTION_MAX_S: Final = 28 * 86_400.0
 PAYMENTS_MAX: Final = 50  # of one registration
 REFUND_GATHER_MS: Final = 3_000  # that the refund of a date waits for those of others of the same payment
-REFUNDS_MAX: Final = 200  # likewise, with failed ones
+REFUNDS_MAX: Final = 200  # of one registration, including failed ones
 ORGANIZERS_CHECKED_MAX: Final = 100_000  # for failed online refunds, after a start
 FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
 TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page of a previous holder
@@ -477,7 +477,7 @@ INVOICE_GATHER_S: Final = 0.1  # for which facts are collected before their orde
 INVOICE_RETRY_MAX_MS: Final = 3_600_000  # between checks of an invoice that cannot be issued yet
 INVOICE_KEYS_LOOK_S: Final = 60.0
 OPEN_INVOICES_LISTED: Final = 100  # on the page; the month's spreadsheet has all
-INVOICES_TOGETHER: Final = 50  # that one process draws
+INVOICES_TOGETHER: Final = 50  # invoices that one process renders at once
 INVOICES_MAILED_S: Final = 120.0  # that a mail waits for its invoices; then it has links
 INVOICES_MAILED_KEPT: Final = 500  # until their mails fetch them, each some 50 KB
 
@@ -650,14 +650,14 @@ SPREADSHEET_HEADER_ROWS_MAX: Final = 30  # the column names are searched in thes
 
 # -- badges, lists and tickets as PDF -------------------------------------------------------------
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
-BADGES_TOGETHER: Final = 500  # what is set at once; longer files are sent in such parts
+BADGES_TOGETHER: Final = 500  # badges typeset at once; longer files are sent in parts
 LISTED_TOGETHER: Final = 2_500
 TICKET_FILES_AT_ONCE: Final = 20  # that people open on their page
 LABELS_SKIPPED_MAX: Final = 100
 CERTIFICATE_MAX_CHARS: Final = 2_000
 PDF_MEMORY_MAX_BYTES: Final = (
     4 * 1024 * 1024 * 1024
-)  # of addresses; the text engine reserves more than it uses
+)  # address space; the text engine reserves more than it uses
 PDF_MAX_BYTES: Final = 64 * 1024 * 1024
 PDF_CPU_S: Final = 120
 PDF_TOTAL_S: Final = 300.0
@@ -679,8 +679,8 @@ SIGN_IN_LINK_S: Final = 15 * 60
 INVITATION_S: Final = 7 * 24 * 3_600
 SIGN_INS_KEPT_S: Final = 30 * 24 * 3_600  # longer than any link works
 SIGN_IN_WINDOW_S: Final = 15 * 60
-SIGN_INS_PER_ADDRESS: Final = 5  # mails that somebody may ask for in this time,
-SIGN_INS_PER_NETWORK: Final = 200  # and a network, such as that of a company
+SIGN_INS_PER_ADDRESS: Final = 5  # sign-in mails per window
+SIGN_INS_PER_NETWORK: Final = 200  # higher, since a company may share one network
 PASSKEYS_PER_MEMBER_MAX: Final = 20
 PASSKEY_ANSWER_S: Final = 5 * 60
 SESSIONS_PER_MEMBER_MAX: Final = 50
@@ -735,7 +735,7 @@ MAIL_ATTEMPTS_MAX: Final = 8
 MAIL_RETRY_S: Final = (0.0, 5.0, 30.0, 120.0, 600.0, 3_600.0, 14_400.0, 43_200.0)
 # Later mails of an order wait for one whose next attempt is this near, unless it was claimed this often.
 # `notification_claims.sql` repeats both numbers.
-PAYMENT_REQUEST_DELAY_MS: Final = 300_000  # who pays online within this time gets no "Please pay"
+PAYMENT_REQUEST_DELAY_MS: Final = 300_000  # buyers who pay online within this time get no request
 PAYMENT_REQUEST_HOLD_PARTS: Final = 3  # of a short hold, it waits only the first of so many parts
 MAIL_ORDER_WAIT_MS: Final = 900_000
 MAIL_ORDER_CLAIMS_MAX: Final = 120
@@ -817,20 +817,20 @@ ACTION_PAGE: Final = 500
 ACTION_POLL_S: Final = 1.0
 ACTION_IDS_MAX: Final = 1_000
 TICKETS_AGAIN_S: Final = 600  # an address gets its tickets of an event again at most once in this time
-TICKETS_ASKED_S: Final = 2  # of a venue's network, a ticket holder of an event may ask this often,
-TICKETS_ASKED_MAX: Final = 300  # after so many at once
-MAIL_LIMIT_WINDOW_MS: Final = DAY_MS  # in this time, visitors can cause to one mailbox
-MAILS_PER_MAILBOX_MAX: Final = 5  # so many mails of each sort, and registrations for one event,
-TICKET_MAILS_PER_MAILBOX_MAX: Final = 20  # and so many registrations and transferred tickets in all
+TICKETS_ASKED_S: Final = 2  # interval between ticket requests from one network for an event
+TICKETS_ASKED_MAX: Final = 300  # the burst size for that rate
+MAIL_LIMIT_WINDOW_MS: Final = DAY_MS  # the window for the per-mailbox limits on visitor-triggered mail
+MAILS_PER_MAILBOX_MAX: Final = 5  # mails of each kind, and registrations for one event
+TICKET_MAILS_PER_MAILBOX_MAX: Final = 20  # registrations and transferred tickets in total
 OFFER_MAILS_PER_MAILBOX_MAX: Final = 40  # waitlist offers for combined orders: enough for a school class
 COMBINED_MAIL_DAYS: Final = 30  # how long the link in a combined mail works, and a lifted limit stays so
 MAIL_UNDECIDED_COUNTED_MS: Final = 600_000  # how long a command without a decision counts as such a mail
 MAILBOXES_REMEMBERED_MAX: Final = 20_000  # whose first ticket a process counts only in its memory
-ADDRESS_ASKED_S: Final = 60  # a new address of a registration may be asked for this often,
-ADDRESS_ASKED_MAX: Final = 5  # after so many at once
+ADDRESS_ASKED_S: Final = 60  # interval between requests to change a registration's address
+ADDRESS_ASKED_MAX: Final = 5  # the burst size for that rate
 ADDRESS_LINK_H: Final = 24  # the link in the mail to it works for so long
-MY_TICKETS_ASKED_S: Final = 20  # of a network, somebody may ask for all their tickets this often,
-MY_TICKETS_ASKED_MAX: Final = 30  # after so many at once
+MY_TICKETS_ASKED_S: Final = 20  # interval between "my tickets" requests from one network
+MY_TICKETS_ASKED_MAX: Final = 30  # the burst size for that rate
 TRANSFER_TAKES_MS: Final = 3 * DAY_MS  # a bank transfer, at a weekend too
 TRANSFER_DUE_LEAD_MS: Final = DAY_MS  # between a transfer's deadline and the start
 TRANSFER_GRACE_LEAD_MS: Final = 3_600_000  # between the end of a grace period and the start
@@ -946,7 +946,7 @@ MESSAGE_LOOK_S: Final = 600.0  # how often a message that waits looks whether it
 
 def check_relations() -> None:
     """Assert the relations between limits that the code relies on."""
-    assert BODY_MAX_BYTES < RECORD_MAX_BYTES, "a sealed body must fit one record of the log"
+    assert BODY_MAX_BYTES < RECORD_MAX_BYTES, "an encrypted body must fit one record of the log"
     assert RECORD_MAX_BYTES < READ_BATCH_MAX_BYTES, "one record must fit one read"
     assert 4 * (COMMAND_TEXT_MAX_CHARS + SLUG_MAX_CHARS) < INDEXED_MAX_BYTES, (
         "a command's texts can be indexed"
@@ -956,12 +956,12 @@ def check_relations() -> None:
     assert SPREADSHEET_READ_CPU_S < SPREADSHEET_READ_TOTAL_S, "a busy task is ended by its CPU time"
     assert SPREADSHEET_CELL_MAX_CHARS < BODY_MAX_BYTES, "a cell fits a request"
     assert max(5 * IMAGE_MAX_PIXELS, 16 * IMAGE_COSTLY_MAX_PIXELS) < IMAGE_MEMORY_MAX_BYTES, "an image fits"
-    assert IMAGE_CPU_S < IMAGE_TOTAL_S, "likewise"
+    assert IMAGE_CPU_S < IMAGE_TOTAL_S, "a busy task is ended by its CPU time"
     assert SEND_TIMEOUT_S < NOTICE_LEASE_S, "a lease must outlive the attempt it covers"
     assert 2 * NOTICE_CLOCK_ANSWER_S < NOTICE_LEASE_S / 10, "an attempt ends before others see its lease end"
-    assert OUTBOUND_CONNECT_S < OUTBOUND_TIMEOUT_S < NOTICE_LEASE_S, "likewise"
-    assert len(MAIL_RETRY_S) == MAIL_ATTEMPTS_MAX, "one delay an attempt"
-    assert len(WEBHOOK_RETRY_S) == WEBHOOK_ATTEMPTS_MAX, "one delay an attempt"
+    assert OUTBOUND_CONNECT_S < OUTBOUND_TIMEOUT_S < NOTICE_LEASE_S, "a lease must outlive its request"
+    assert len(MAIL_RETRY_S) == MAIL_ATTEMPTS_MAX, "one delay per attempt"
+    assert len(WEBHOOK_RETRY_S) == WEBHOOK_ATTEMPTS_MAX, "one delay per attempt"
     assert WEBHOOK_ATTEMPTS_MAX < ATTEMPTS_KEPT_MAX, "every attempt of a schedule can be seen"
     assert WEBHOOKS_PER_SLOW_ENDPOINT <= WEBHOOKS_PER_ENDPOINT <= WEBHOOKS_PER_ENDPOINT_MAX
     assert WEBHOOKS_PER_ENDPOINT_MAX <= WEBHOOKS_CLAIM_MAX <= WEBHOOKS_IN_FLIGHT_MAX

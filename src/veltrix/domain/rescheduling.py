@@ -1,4 +1,4 @@
-"""What follows when an event gets a new time: its days, programme, deadlines and orders.
+"""Moves an event's days, programme, deadlines and orders to a new time.
 
 Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time.
 """
@@ -59,7 +59,7 @@ def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int
 def _shifted_item(
     before: EventSpec, after: EventSpec, item: ProgrammeItem, shift: timedelta
 ) -> ProgrammeItem:
-    """The item stays on its day of the programme if it begins on that date or in the night after it."""
+    """Shift a programme item, keeping its day if it starts on that date or in the following night."""
     starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
     moved = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
@@ -70,14 +70,14 @@ def _shifted_item(
     if later_days not in (0, 1) or moved.day < 1:
         raise ValueError("the item would be on a date that its day does not have")
     if row := item.slots:
-        turn = (item_date(after, moved) - item_date(before, item)).days
-        weekdays = sorted((weekday - 1 + turn) % 7 + 1 for weekday in row.weekdays)
+        shift_days = (item_date(after, moved) - item_date(before, item)).days
+        weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in row.weekdays)
         moved = replace(moved, slots=replace(row, weekdays=tuple(weekdays)))
     return replace(moved, next_date=None if later_days == is_usually_next else bool(later_days))
 
 
 def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> EventSpec:
-    """A move neither interrupts a sale, nor brings back a withdrawn ticket type or an expired early price."""
+    """Shift sale and check-in windows. Running sales continue; withdrawn types and ended steps stay."""
 
     def shifted_ms(at_ms: int) -> int:
         return round(
@@ -116,13 +116,14 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
         windows=tuple(map(sale, spec.windows)),
         categories=tuple(map(ticket_type, spec.categories)),
         check_in_lists=tuple(
-            replace(door, window=door.window and admission(door.window)) for door in spec.check_in_lists
+            replace(check_in_list, window=check_in_list.window and admission(check_in_list.window))
+            for check_in_list in spec.check_in_lists
         ),
     )
 
 
 def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """If a day or the event has moved as a whole, and away from some of its slots, its programme follows."""
+    """Shift the programme of a day or event that has moved as a whole and left some of its slots outside."""
     if spec.programme != before.programme:
         return spec
     shifts = {}

@@ -1,7 +1,7 @@
-"""The statement: every sum about money that pages, mails, the API and exports show.
+"""Computes statements: all the money totals that pages, mails, the API and exports show.
 
-Readers take their amounts from here, and compute none. The same code makes the statement of a registration,
-of its present holder, and of an order across registrations.
+Callers take their amounts from here instead of computing them. A statement covers a registration, its current
+holder, or an order across registrations. The `if_…` functions preview the effect of a change.
 """
 
 from __future__ import annotations
@@ -47,11 +47,12 @@ _PROMISED: Final = (Pot.OWED, Pot.SENDING)
 
 @dataclass(slots=True)
 class PaymentLine:
-    """What became of one payment in one registration. `held_minor` is all of it that is not refunded.
+    """The state of one payment in one registration.
 
-    `failed_minor` is the part of `owed_minor` whose refund failed. `by_previous_holder`: the payer is not
-    the registration's present holder. `refund_source` is how it is refunded: the way it came, but by bank
-    transfer for tickets that were ordered so, however the organizer recorded the payment.
+    `held_minor` is the unrefunded amount, and `failed_minor` the part of `owed_minor` whose refund failed.
+    `by_previous_holder` means that the payer is not the current holder. `refund_source` is the payment's own
+    source, except that tickets ordered by bank transfer are refunded that way, however the organizer recorded
+    the payment.
     """
 
     registration: str
@@ -67,26 +68,26 @@ class PaymentLine:
 
     @property
     def refundable_minor(self) -> int:
-        """What pays for nothing any more, and has not been refunded yet."""
+        """The amount that no longer pays for anything and has not been refunded yet."""
         return self.undecided_minor + self.owed_minor + self.sending_minor
 
     @property
     def reversible_minor(self) -> int:
-        """What can be taken back as a mistake. A provider makes none, and a refund under way must end."""
+        """The amount that can be reversed as a mistake; 0 for online payments and during a refund."""
         return 0 if self.payment.source is MoneySource.PROVIDER or self.sending_minor else self.held_minor
 
     @property
     def automatic_minor(self) -> int:
-        """What is owed and will be refunded without the organizer."""
+        """The amount owed that will be refunded automatically."""
         return self.owed_minor - self.failed_minor if self.payment.source is MoneySource.PROVIDER else 0
 
 
 @dataclass(slots=True)
 class Statement:
-    """Amounts are in minor units, and none is negative but `balance_minor`.
+    """The totals, payments and refunds of registrations, in minor units. Only the balance can be negative.
 
     `total_minor` is prices and fees, and `due_minor` their unpaid part. `promised_minor` is the part of
-    `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first, and a
+    `owed_minor` for tickets whose fee is still undecided. Payments and refunds are the oldest first, and a
     refund has only the parts that belong on this statement.
     `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
     `own_minor` is what the statement's reader has paid, for whichever order, and `others_minor` what other
@@ -110,7 +111,7 @@ class Statement:
 
     @property
     def paid_minor(self) -> int:
-        """What was paid, less the refunds that have been sent."""
+        """The amount paid, less the refunds that have been sent."""
         return sum(line.held_minor for line in self.payments)
 
     @property
@@ -151,14 +152,14 @@ class Statement:
 
     @property
     def states(self) -> tuple[PaymentState, ...]:
-        """Empty if there is nothing to pay or refund."""
+        """The applicable payment states; empty if there is nothing to pay or refund."""
         states = (PaymentState.DUE,) * bool(self.due_minor)
         states += (PaymentState.REFUND_OWED,) * bool(self.refundable_minor)
         return states or (PaymentState.PAID,) * bool(self.total_minor)
 
     @property
     def returnable_minor(self) -> int:
-        """What is owed after a full refund for a cancelled event; 0 if all of that is owed already."""
+        """The amount owed after a full refund for a cancelled event; 0 if it is all owed already."""
         returnable_minor = self.paid_minor - self.sending_minor - self.fee_minor
         return returnable_minor if returnable_minor > self.owed_minor else 0
 
@@ -188,7 +189,7 @@ def statement_of(event: Event, registration: Registration) -> Statement:
 
 
 def without_test_money(event: Event, registration: Registration, statement: Statement) -> Statement:
-    """The registration's `statement` as overviews count it."""
+    """Return the registration's statement without test payments, as overviews count it."""
     if registration.account is UNSET or not registration.account.test_payments:
         return statement
     booked = copy(registration)
@@ -197,12 +198,12 @@ def without_test_money(event: Event, registration: Registration, statement: Stat
 
 
 def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
-    """The same for several registrations in one currency."""
+    """Return the combined statement of several registrations in one currency."""
     return _statement(registrations, None)
 
 
 def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
-    """What concerns the present holder: the prices of their seats, and their own fees and refunds."""
+    """Return the current holder's statement: their tickets' prices, and their own fees and refunds."""
     return _statement(
         registrations,
         lambda account, pot, order, payer, recipient: pot is Pot.PRICE or recipient == account.order,
@@ -210,17 +211,17 @@ def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Sta
 
 
 def has_payments(event: Event, registration: Registration) -> bool:
-    """Whether anybody has ever paid for it. If not, no statement has a payment; this is quicker to ask."""
+    """Whether the registration has any payment. Cheaper than computing a statement."""
     return bool(account_of(event.spec, registration).payments)
 
 
 def order_statement(order_id: str, registrations: Iterable[tuple[Event, Registration]]) -> Statement:
-    """What concerns the buyer of an order: its charges with what pays them, and their refunds."""
+    """Return a buyer's statement: the order's charges, the funds that pay them, and the buyer's refunds."""
     return orders_statement({order_id}, registrations)
 
 
 def orders_statement(order_ids: Set[str], registrations: Iterable[tuple[Event, Registration]]) -> Statement:
-    """The same for several orders of one buyer."""
+    """Return the combined statement of several orders of one buyer."""
 
     def belongs(account: Account, pot: Pot, order: str, payer: str, recipient: str) -> bool:
         return (order if pot in (Pot.PRICE, Pot.FEE) else payer) in order_ids
@@ -229,14 +230,14 @@ def orders_statement(order_ids: Set[str], registrations: Iterable[tuple[Event, R
 
 
 def refunds_previous_holder(event: Event, registration: Registration) -> bool:
-    """Whether money for seats that the present holder has or had is, or may be, refunded to somebody else."""
+    """Whether money for the current holder's tickets is, or may be, refunded to somebody else."""
     account = account_of(event.spec, registration)
     if not account.payments:
         return False
-    seats = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
+    ticket_numbers = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
     parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PROMISED)]
     parts += [part for refund in account.refunds for part in refund.parts]
-    refunded = {part.payment for part in parts if part.seat in seats}
+    refunded = {part.payment for part in parts if part.seat in ticket_numbers}
     return any(
         payment.id in refunded and refund_recipient(registration, account, payment) != account.order
         for payment in account.payments
@@ -251,7 +252,7 @@ def recorded_amounts(registration: Registration) -> tuple[int, int]:
 
 
 def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) -> int:
-    """The unpaid part of these seats' prices, which goes along if they are transferred."""
+    """Return the unpaid part of these tickets' prices, which moves with them in a transfer."""
     account = account_of(event.spec, registration)
     charged_minor, paid_minor = (
         sum(row.amount_minor for row in rows if row.seat in numbers and row.pot is Pot.PRICE)
@@ -261,7 +262,7 @@ def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) ->
 
 
 def payable_minor(registration: Registration) -> int:
-    """What its buyer was asked to pay and has not: for seats that it has, waits for, or lost by expiry."""
+    """Return the unpaid amount for a registration that is seated, waitlisted or expired; otherwise 0."""
     if registration.status in SEATED:
         price_minor = registration.total_minor()
     elif registration.status in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
@@ -272,7 +273,7 @@ def payable_minor(registration: Registration) -> int:
 
 
 def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Selection | None) -> Statement:
-    """Without a selection, everything belongs on it."""
+    """Build a statement of the charges and funds that `belongs` selects, or of all if it is None."""
     statement = Statement("", 0, 0, 0, 0, [], [], [])
     for event, registration in registrations:
         if registration.seats:
@@ -295,7 +296,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         for payment in account.payments
     }
 
-    def counts(funds: Funds, pot: Pot) -> bool:
+    def is_included(funds: Funds, pot: Pot) -> bool:
         if belongs is None:
             return True
         if pot is Pot.FEE:
@@ -310,13 +311,13 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
     for funds in account.funds:
-        if counts(funds, funds.pot):
+        if is_included(funds, funds.pot):
             paid[funds.pot] += funds.amount_minor
             _add_funds(lines[funds.payment], funds)
             if funds.pot in _PROMISED and _has_undecided_fee(registration, funds.seat):
                 statement.promised_minor += funds.amount_minor
     for refund in account.refunds:
-        if parts := [part for part in refund.parts if counts(part, Pot.OWED)]:
+        if parts := [part for part in refund.parts if is_included(part, Pot.OWED)]:
             statement.refunds.append(replace_fields(refund, parts=tuple(parts)))
         for part in parts if refund.status is RefundStatus.SENT else ():
             lines[part.payment].refunded_minor += part.amount_minor
@@ -325,7 +326,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         if belongs is None or belongs(account, Pot.OWED, "", payer, payer):
             statement.withdrawn_minor += dispute.withdrawn_minor
         statement.charged_back_minor += sum(
-            part.amount_minor for part in dispute.parts if counts(part, Pot.OWED)
+            part.amount_minor for part in dispute.parts if is_included(part, Pot.OWED)
         )
     if event.status is EventStatus.CANCELLED:  # nobody owes for it, even before its accounts are settled
         charged = {pot: min(minor, paid[pot]) for pot, minor in charged.items()}
@@ -380,7 +381,7 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
 
 
 def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
-    """The registration as it would be if its holder cancelled these seats now."""
+    """Return the registration as it would be if its holder cancelled these tickets now."""
     registration = _with_day_refunds(event, registration)
     after = _draft(event, registration)
     if all(ticket.number in numbers for ticket in registration.tickets()):
@@ -421,8 +422,10 @@ def if_decided(
 
 
 def granted_refund_minor(event: Event, registration: Registration, percent: int = 0) -> int:
-    """What is owed if the organizer waives all open fees; 0 if that changes nothing. With `percent`, what
-    that discount adds to the refund."""
+    """Return the amount owed if the organizer waives all open fees; 0 if that changes nothing.
+
+    With `percent`, return the amount that this discount adds to the refund.
+    """
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
@@ -433,14 +436,15 @@ def granted_refund_minor(event: Event, registration: Registration, percent: int 
 
 
 def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
-    """What refunding a cancelled event from this day on adds to the refund; without a day, what refunding
-    its unused tickets adds."""
+    """Return the additional refund for a cancelled event from `from_day` on or, if empty, for unused
+    tickets.
+    """
     after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
 
 
 def if_changed(event: Event, registration: Registration, change: Callable[[Ticket], Ticket]) -> Registration:
-    """The registration as it would be with this change to each seat, and no new fee."""
+    """Return the registration as it would be with this change to each ticket, and no new fee."""
     after = _draft(event, registration)
     after.seats = tuple(map(change, after.seats))
     settle(event, after)
@@ -456,8 +460,10 @@ def if_moved(
     *,
     as_checkout: bool = True,
 ) -> Registration:
-    """The registration as it would be if the organizer moved this seat to another category.
-    `as_checkout` is `Fix.ONE_ADMISSION`."""
+    """Return the registration as it would be if the organizer changed the ticket `seat` to type `target`.
+
+    `as_checkout` says whether `Fix.ONE_ADMISSION` applies.
+    """
     registration = _with_day_refunds(event, registration)
     tickets = {other.number: other for other in registration.seats}
     seat = tickets[seat.part_of or seat.number]
@@ -489,7 +495,7 @@ def if_rebooked(event: Event, registration: Registration) -> Handover:
 
 
 def _with_day_refunds(event: Event, registration: Registration) -> Registration:
-    """The registration as a command about it would find it."""
+    """Return the registration with pending refunds for cancelled days applied, as before any command."""
     if not pending_days(event, registration):
         return registration
     draft = _draft(event, registration)

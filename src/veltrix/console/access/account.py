@@ -1,4 +1,4 @@
-"""The page of one's own account: where one is signed in, and passkeys."""
+"""The member's account page, which manages their sessions and passkeys."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from veltrix.ports.members import Session
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_BROWSERS: Final = (  # many name others too, to get their pages
+_BROWSERS: Final = (  # order matters: many user agents also name other browsers
     ("Edg", "Edge"), ("OPR/", "Opera"), ("SamsungBrowser/", "Samsung Internet"), ("Firefox/", "Firefox"),
     ("FxiOS/", "Firefox"), ("CriOS/", "Chrome"), ("Chrome/", "Chrome"), ("Safari/", "Safari"),
 )  # fmt: skip
@@ -48,7 +48,7 @@ class AccountPages:
     def __init__(
         self, console: ConsolePages, passkeys: Passkeys, identities: Identities, provider: str
     ) -> None:
-        """`provider`: the identity provider's name; empty without one."""
+        """Create the handlers. `provider` is the identity provider's name, or empty."""
         self.console = console
         self._identities = identities
         self._provider = provider
@@ -69,17 +69,17 @@ class AccountPages:
 
     @console_page("GET", "/account/passkey", "passkeyOptions", ANY_ROLE)
     async def passkey_options(self, visitor: Visitor) -> HttpResponse:
-        """What the browser needs to make a passkey."""
+        """Return the WebAuthn options for creating a passkey."""
         return HttpResponse(200, (await self._passkeys.options_to_add(visitor.member)).encode())
 
     @console_page("GET", "/account/passkey/name", "passkeyName", ANY_ROLE)
     async def passkey_name(self, visitor: Visitor) -> HttpResponse:
         """The dialog that adds a passkey, or renames the one in the query."""
-        wanted = visitor.query.get("passkey")
+        passkey_id = visitor.query.get("passkey")
         passkeys = {passkey.id: passkey for passkey in await self._passkeys.of(visitor.member)}
-        if wanted and wanted not in passkeys:
+        if passkey_id and passkey_id not in passkeys:
             raise Problem("not_found")
-        return visitor.page("passkey.html", passkey=passkeys[wanted] if wanted else None)
+        return visitor.page("passkey.html", passkey=passkeys[passkey_id] if passkey_id else None)
 
     @console_form("/account/passkey", "passkeyForm", ANY_ROLE)
     async def passkey(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -101,7 +101,7 @@ class AccountPages:
         return visitor.page(
             "account.html",
             problem,
-            sessions=[_shown(each) for each in sessions],
+            sessions=[_shown(session) for session in sessions],
             wanted=self.console.sign_ins.notifications(visitor.member),
             current=visitor.visit.session,
             passkeys=await self._passkeys.of(visitor.member),
@@ -113,6 +113,7 @@ class AccountPages:
 
 def _shown(session: Session) -> SignedIn:
     browser, system = (
-        next((name for sign, name in known if sign in session.agent), "") for known in (_BROWSERS, _SYSTEMS)
+        next((name for marker, name in markers if marker in session.agent), "")
+        for markers in (_BROWSERS, _SYSTEMS)
     )
     return SignedIn(session.token, session.seen_ms, browser, system)

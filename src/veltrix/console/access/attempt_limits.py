@@ -1,4 +1,4 @@
-"""Counts how often somebody tried something lately. All registration processes share the counts."""
+"""Rate limits for sign-in attempts, with counters shared by all registration processes."""
 
 from __future__ import annotations
 
@@ -33,35 +33,35 @@ class Attempts:
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
         self._records = RecordStore(documents, signer, entropy, "attempts", Recent)
 
-    async def take(self, *limited: tuple[str, int]) -> int:
-        """Count an attempt under each of these names, with the number that each may have.
+    async def take(self, *counters: tuple[str, int]) -> int:
+        """Count an attempt against each (name, limit) counter.
 
-        Returns 0, or the seconds until the next one is allowed. Then it counts under none of them, so whoever
-        goes on trying keeps nobody else waiting.
+        Return 0 if it is allowed, otherwise the seconds to wait. A rejected attempt is not counted, so
+        repeated attempts do not prolong the wait for other users.
         """
-        for name, most in limited:
+        for name, limit in counters:
             _, times_ms = await self._recent(name)
-            if len(times_ms) >= most:
+            if len(times_ms) >= limit:
                 return self._wait_s(times_ms)
-        return max([await self._count(name, most) for name, most in limited])
+        return max([await self._count(name, limit) for name, limit in counters])
 
-    async def _count(self, name: str, most: int) -> int:
+    async def _count(self, name: str, limit: int) -> int:
         for _ in range(_TRIES):
-            found, times_ms = await self._recent(name)
-            if len(times_ms) >= most:
+            record, times_ms = await self._recent(name)
+            if len(times_ms) >= limit:
                 return self._wait_s(times_ms)
             now_ms = self._clock.now_ms()
             value, expires_ms = Recent([*times_ms, now_ms]), now_ms + _WINDOW_MS
             identity = self._identity(name)
-            if await self._records.put(_EVERYBODY, identity, found, value, now_ms, expires_ms=expires_ms):
+            if await self._records.put(_EVERYBODY, identity, record, value, now_ms, expires_ms=expires_ms):
                 return 0
         return 1
 
     async def _recent(self, name: str) -> tuple[Record[Recent] | None, list[int]]:
-        """What is stored under a name, and the times that still count."""
-        found, since_ms = await self._records.get(_EVERYBODY, self._identity(name)), self._clock.now_ms()
-        times_ms = [] if found is None else found.value.times_ms
-        return found, [each for each in times_ms if each > since_ms - _WINDOW_MS]
+        """Return a counter's record and the attempt times within the window."""
+        record, now_ms = await self._records.get(_EVERYBODY, self._identity(name)), self._clock.now_ms()
+        times_ms = [] if record is None else record.value.times_ms
+        return record, [time_ms for time_ms in times_ms if time_ms > now_ms - _WINDOW_MS]
 
     def _wait_s(self, times_ms: list[int]) -> int:
         return max(1, math.ceil((times_ms[0] + _WINDOW_MS - self._clock.now_ms()) / 1000))

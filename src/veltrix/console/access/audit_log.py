@@ -1,4 +1,4 @@
-"""The page that shows what the team and its programs changed."""
+"""The audit log page, which lists changes made by members and API keys."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ class AuditPages:
 
     @console_page("GET", "/changes", "changes", Scope.WRITE)
     async def listed(self, visitor: Visitor) -> HttpResponse:
-        """Changes by filters, which stay in the address."""
-        given = visitor.query
-        chosen = {name: given[name] for name in _FILTERS if given.get(name)}
+        """List the changes that match the filters in the query string."""
+        query = visitor.query
+        filters = {name: query[name] for name in _FILTERS if query.get(name)}
         problem: Problem | None = None
         page = AuditPage([], None)
         try:
             page = await visitor.api.read(
-                AuditPage, "/v1/audit-log", **chosen, limit=_PAGE, cursor=given.get("cursor", "")
+                AuditPage, "/v1/audit-log", **filters, limit=_PAGE, cursor=query.get("cursor", "")
             )
-        except Problem as refused:
-            problem = refused
+        except Problem as error:
+            problem = error
         events = await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)
         return visitor.page(
             "changes.html",
             problem,
             changes=page.items,
-            fields=chosen,
+            fields=filters,
             events={event.id: event for event in events.items},
             usual_zone=events.items[0].time_zone if events.items else "UTC",
-            more=urlencode(chosen | {"cursor": page.next_cursor}) if page.next_cursor else "",
+            more=urlencode(filters | {"cursor": page.next_cursor}) if page.next_cursor else "",
         )

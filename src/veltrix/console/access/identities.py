@@ -48,12 +48,12 @@ class Identities:
 
     async def members(self, identity: Identity) -> list[Member]:
         """The members who are linked with an account, in all organizers."""
-        key, found = _key(identity), []
-        for each in await self._index.page(_EVERYBODY, _LINKED_MAX, about=key):
-            member = await self._sign_ins.members.member(each.value)
+        key, members = _key(identity), []
+        for record in await self._index.page(_EVERYBODY, _LINKED_MAX, about=key):
+            member = await self._sign_ins.members.member(record.value)
             if member is not None and await self._records.get(member.organizer, f"{key}.{member.id}"):
-                found.append(member)
-        return found
+                members.append(member)
+        return members
 
     async def link(self, member: Member, identity: Identity) -> None:
         """Link a member with an account. Doing so again changes nothing."""
@@ -64,8 +64,8 @@ class Identities:
         await self._records.add(self._records.new(member.organizer, name, value, now_ms, about=member.id))
 
     async def unlink(self, member: Member, name: str) -> None:
-        """End a link of this member."""
-        if any(each.id == name for each in await self.of(member)):
+        """Remove the link between a member and an account."""
+        if any(record.id == name for record in await self.of(member)):
             await self._records.remove(member.organizer, name)
             await self._index.remove(_EVERYBODY, name)
 

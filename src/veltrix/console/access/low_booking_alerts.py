@@ -21,7 +21,7 @@ from veltrix.texts import CONSOLE_LANGUAGES
 
 @dataclass(frozen=True)
 class LowBookingsMail(DirectMail):
-    """`days` are the starts of the occurrences with too few bookings."""
+    """A warning about occurrences with too few bookings; `days` holds their start times."""
 
     kind = NoticeKind.LOW_BOOKINGS
     title: str
@@ -30,7 +30,7 @@ class LowBookingsMail(DirectMail):
 
 
 class SeriesWarnings:
-    """Writes these mails. `warn` may be repeated: nobody gets the same warning twice."""
+    """Sends low-booking warnings, each at most once per member."""
 
     def __init__(self, clock: Clock, settings: LiveSettings, sign_ins: SignIns, mails: SignInMails) -> None:
         self._clock = clock
@@ -45,7 +45,7 @@ class SeriesWarnings:
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         days = [fmt.when(view.event.spec.starts_ms(), view.event.spec.time_zone) for view in dates]
         mail = LowBookingsMail(language, title.best(language), days, url)
-        once = f"few {series} {' '.join(each.event.id for each in dates)}"
+        deduplication_key = f"few {series} {' '.join(view.event.id for view in dates)}"
         for member in await self._sign_ins.members.members(organizer):
             if member.role in (Role.OWNER, Role.MANAGER) and (not member.events or series in member.events):
-                await self._mails.tell(member, mail, once)
+                await self._mails.tell(member, mail, deduplication_key)

@@ -113,8 +113,8 @@ class MemberHandlers:
     )
     async def listed(self, organizer: str) -> MemberPage:
         """All members of the organizer."""
-        found = await self._sign_ins.members.members(organizer)
-        return MemberPage([await self._shown(each) for each in found])
+        members = await self._sign_ins.members.members(organizer)
+        return MemberPage([await self._shown(member) for member in members])
 
     @Operation(
         "POST",
@@ -139,17 +139,19 @@ class MemberHandlers:
             raise invalid_body(*faults)
         await self._check_events(organizer, body.events)
         profile = Profile(body.name, body.email)
-        made = self._sign_ins.new_member(organizer, body.role, profile, request.derive("member", 16))
-        team = [member for member in await self._sign_ins.members.members(organizer) if member.id != made.id]
+        invitee = self._sign_ins.new_member(organizer, body.role, profile, request.derive("member", 16))
+        team = [
+            member for member in await self._sign_ins.members.members(organizer) if member.id != invitee.id
+        ]
         if len(team) >= limits.MEMBERS_PER_ORGANIZER_MAX:
             raise Problem("too_many_members", params={"most": limits.MEMBERS_PER_ORGANIZER_MAX})
-        if made.address and any(each.address == made.address for each in team):
+        if invitee.address and any(member.address == invitee.address for member in team):
             raise Problem("already_member")
-        made = replace(made, events=tuple(dict.fromkeys(body.events)))
-        await self._sign_ins.members.save(made)
+        invitee = replace(invitee, events=tuple(dict.fromkeys(body.events)))
+        await self._sign_ins.members.save(invitee)
         if body.email and await self._sign_ins.waiting(_link_token(request)) is None:
-            await self._mails.invite(made, request.language)
-        return created_response(await self._link(request, made), f"/v1/members/{made.id}")
+            await self._mails.invite(invitee, request.language)
+        return created_response(await self._link(request, invitee), f"/v1/members/{invitee.id}")
 
     @Operation(
         "GET",
@@ -181,15 +183,17 @@ class MemberHandlers:
         member = await self._member(request)
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
-        faults, most = (
+        faults, limit = (
             list(_event_faults(role, events)),
             max(limits.EVENTS_PER_MEMBER_MAX, len(member.events)),
         )
-        if len(events) > most:
-            faults.append(FieldFault("/events", "too_many", {"most": most}))
+        if len(events) > limit:
+            faults.append(FieldFault("/events", "too_many", {"most": limit}))
         if faults:
             raise invalid_body(*faults)
-        await self._check_events(member.organizer, [each for each in events if each not in member.events])
+        await self._check_events(
+            member.organizer, [event_id for event_id in events if event_id not in member.events]
+        )
         if role is not Role.OWNER:
             await self._keep_an_owner(member)
         changed = replace(member, role=role, events=tuple(dict.fromkeys(events)))
@@ -243,40 +247,40 @@ class MemberHandlers:
         return await self._link_out(await self._member(request), _link_token(request))
 
     async def _link_out(self, member: Member, token: str) -> SignInLink:
-        """A link that cannot be used any more expires now."""
+        """Build the response for a sign-in link. A used or expired link is reported as expiring now."""
         link = await self._sign_ins.waiting(token)
         expires_ms = self._clock.now_ms() if link is None else link.expires_ms
         url = f"{self._settings.current.base_url}/console/sign-in/{token}"
         return SignInLink(await self._shown(member), url, format_timestamp(expires_ms))
 
     async def _member(self, request: HttpRequest) -> Member:
-        found = await self._sign_ins.members.member(request.params["member"])
-        if found is None or found.organizer != request.organizer_key.organizer:
+        member = await self._sign_ins.members.member(request.params["member"])
+        if member is None or member.organizer != request.organizer_key.organizer:
             raise Problem("unknown_member")
-        return found
+        return member
 
     async def _keep_an_owner(self, member: Member) -> None:
         """Raise `Problem` if nobody else is an owner."""
         team = await self._sign_ins.members.members(member.organizer)
-        if member.role is Role.OWNER and sum(each.role is Role.OWNER for each in team) < 2:
+        if member.role is Role.OWNER and sum(teammate.role is Role.OWNER for teammate in team) < 2:
             raise Problem("last_owner")
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
-        """Raise `Problem` if one is not the organizer's."""
+        """Raise `Problem` unless all events and series belong to the organizer."""
         series = set((await self._series_reader.series_ids_by_event(organizer)).values())
-        for each in events:
-            if each in series:
+        for event_id in events:
+            if event_id in series:
                 continue
-            if (await self._event_cache.find(each)).event.organizer != organizer:
+            if (await self._event_cache.find(event_id)).event.organizer != organizer:
                 raise Problem("unknown_event")
 
     async def _shown(self, member: Member) -> MemberOut:
-        who = self._sign_ins.profile(member)
+        profile = self._sign_ins.profile(member)
         sessions = await self._sign_ins.members.sessions(member.id)
         return MemberOut(
             member.id,
-            who.name,
-            who.email,
+            profile.name,
+            profile.email,
             member.role,
             list(member.events),
             format_timestamp(member.created_ms),
@@ -288,8 +292,8 @@ class MemberHandlers:
 def _event_faults(role: Role, events: list[str]) -> Iterator[FieldFault]:
     if role is Role.OWNER and events:
         yield FieldFault("/events", "owners_have_all")
-    for index, each in enumerate(events):
-        if not (is_id(EVENT, each) or is_id(SERIES, each)):
+    for index, event_id in enumerate(events):
+        if not (is_id(EVENT, event_id) or is_id(SERIES, event_id)):
             yield FieldFault(f"/events/{index}", "no_id")
 
 

@@ -23,10 +23,12 @@ class Subscribers:
     async def subscribers(self, organizer: str) -> list[Subscriber]:
         subscribers = []
         for member in await self.sign_ins.members.members(organizer):
-            wanted = self.sign_ins.notifications(member)
-            if member.address and member.role is not Role.DOOR and (wanted.tasks or wanted.summary):
+            preferences = self.sign_ins.notifications(member)
+            if member.address and member.role is not Role.DOOR and (preferences.tasks or preferences.summary):
                 key = key_of(await self.sign_ins.with_dates(member))
-                subscribers.append(Subscriber(member, key, wanted.language, wanted.tasks, wanted.summary))
+                subscribers.append(
+                    Subscriber(member, key, preferences.language, preferences.tasks, preferences.summary)
+                )
         return subscribers
 
     async def tell(self, member: Member, mail: DirectMail, once: str) -> None:
@@ -44,7 +46,7 @@ class NotificationPages:
     @console_form("/account/notifications", "saveNotifications", Scope.READ)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         sign_ins = self.console.sign_ins
-        wanted = Notifications(bool(fields.get("tasks")), bool(fields.get("summary")), visitor.language)
+        preferences = Notifications(bool(fields.get("tasks")), bool(fields.get("summary")), visitor.language)
         if member := await sign_ins.members.member(visitor.member.id):  # without the dates of their series
-            await sign_ins.members.save(sign_ins.with_notifications(member, wanted))
+            await sign_ins.members.save(sign_ins.with_notifications(member, preferences))
         return visitor.go("/console/account", "saved")

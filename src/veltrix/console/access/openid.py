@@ -74,25 +74,25 @@ class OpenIdPages:
 
     @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Audience.EVERYBODY)
     async def begin(self, request: HttpRequest) -> HttpResponse:
-        """Lead to the provider."""
+        """Start signing in with the identity provider."""
         return await self.lead(request)
 
     @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
     async def back(self, request: HttpRequest) -> HttpResponse:
-        """The browser comes back from the provider: sign in, or link the account."""
-        attempt, given = self._attempt(request), lenient_query(request.scope)
+        """Handle the provider's redirect by signing in or linking the account."""
+        attempt, query = self._attempt(request), lenient_query(request.scope)
         if attempt is None or not hmac.compare_digest(
-            attempt.state.encode(), given.get("state", "").encode()
+            attempt.state.encode(), query.get("state", "").encode()
         ):
             raise Problem("openid_refused")
         try:
-            identity = await self.provider.identity(self._request(attempt), given.get("code", ""))
+            identity = await self.provider.identity(self._request(attempt), query.get("code", ""))
         except Rejected as error:
             _log.warning("openid_refused", error=str(error)[: limits.DETAIL_MAX_CHARS])
             raise Problem("openid_refused") from None
-        answer = await self._enter(request, attempt, identity)
-        answer.headers.append(self.console.cookie(_COOKIE, "", 0))
-        return answer
+        response = await self._enter(request, attempt, identity)
+        response.headers.append(self.console.cookie(_COOKIE, "", 0))
+        return response
 
     @console_form("/account/openid", "openIdForm", ANY_ROLE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -103,18 +103,18 @@ class OpenIdPages:
         return visitor.go("/console/account", "openid_removed")
 
     async def lead(self, request: HttpRequest, *, member: str = "", link: str = "") -> HttpResponse:
-        """A page that leads to the provider at once. Browsers refuse to follow a form to another site."""
+        """Render a page that redirects to the provider, since browsers block a form's cross-site redirect."""
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         attempt = Attempt(state, nonce, verifier, until_ms, member, link)
         address = await self.provider.address(self._request(attempt))
-        sealed = encrypt_secret(
+        encrypted = encrypt_secret(
             msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
-        answer = self.console.render(request, "leave.html", address=address, name=self.provider.name)
-        cookie = self.console.cookie(_COOKIE, sealed.hex(), limits.SIGN_IN_LINK_S)
-        answer.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
-        return answer
+        response = self.console.render(request, "leave.html", address=address, name=self.provider.name)
+        cookie = self.console.cookie(_COOKIE, encrypted.hex(), limits.SIGN_IN_LINK_S)
+        response.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
+        return response
 
     async def _enter(self, request: HttpRequest, attempt: Attempt, identity: Identity) -> HttpResponse:
         sign_ins = self.console.sign_ins
@@ -141,7 +141,7 @@ class OpenIdPages:
 
     async def _choice(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
         """A page to choose a team. Each choice is a sign-in link."""
-        links = [(each, await self.console.sign_ins.link(each.id)) for each in members]
+        links = [(member, await self.console.sign_ins.link(member.id)) for member in members]
         return self.console.render(request, "choose_team.html", links=links)
 
     def _request(self, attempt: Attempt) -> Request:
@@ -151,8 +151,8 @@ class OpenIdPages:
     def _attempt(self, request: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""
         try:
-            sealed = bytes.fromhex(cookies_of(request).get(_COOKIE, ""))
-            attempt = msgspec.json.decode(decrypt_secret(sealed, self._key, "", _COOKIE), type=Attempt)
+            encrypted = bytes.fromhex(cookies_of(request).get(_COOKIE, ""))
+            attempt = msgspec.json.decode(decrypt_secret(encrypted, self._key, "", _COOKIE), type=Attempt)
         except (ValueError, DecryptionError):
             return None
         return attempt if attempt.until_ms > self.console.clock.now_ms() else None

@@ -1,7 +1,6 @@
-"""Passkeys (WebAuthn): members add one on their account page, and sign in with it.
+"""Passkeys (WebAuthn), which members add on their account page and use to sign in.
 
-A passkey belongs to one member. Its challenges are signed and not stored, until one was answered: then it is
-stored until it expires, so that no answer counts twice.
+Challenges are signed rather than stored. A used challenge is stored until it expires, to prevent replay.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ class Passkey(msgspec.Struct):
 
 
 class _Answer(msgspec.Struct, rename="camel"):
-    """The parts of a browser's answer that tell whose it is."""
+    """The fields of a WebAuthn response that identify the challenge and the user."""
 
     client_data_json: str = msgspec.field(name="clientDataJSON")
     user_handle: str | None = None
@@ -82,7 +81,7 @@ class Passkeys:
 
     @property
     def possible(self) -> bool:
-        """Whether browsers offer passkeys for the public URL: it needs a name, and HTTPS or this machine."""
+        """Whether browsers allow passkeys for the public URL: a host name with HTTPS, or localhost."""
         url = urlsplit(self._settings.current.base_url)
         try:
             ipaddress.ip_address(url.hostname or "")
@@ -92,35 +91,36 @@ class Passkeys:
 
     async def of(self, member: Member) -> list[Record[Passkey]]:
         """A member's passkeys, the newest first."""
-        most = limits.PASSKEYS_PER_MEMBER_MAX
-        return await self._records.page(member.organizer, most, about=member.id)
+        limit = limits.PASSKEYS_PER_MEMBER_MAX
+        return await self._records.page(member.organizer, limit, about=member.id)
 
     async def options_to_add(self, member: Member) -> str:
-        """What a browser needs to make a passkey, as JSON."""
+        """Return the WebAuthn options for creating a passkey, as JSON."""
         from webauthn import generate_registration_options, options_to_json
         from webauthn.helpers import structs
 
-        who = self._sign_ins.profile(member)
-        name = who.email or who.name or member.id
+        profile = self._sign_ins.profile(member)
+        name = profile.email or profile.name or member.id
         options = generate_registration_options(
             rp_id=self._host,
             rp_name="Veltrix",
             user_id=member.id.encode(),
             user_name=f"{name} ({member.organizer})",
-            user_display_name=who.name or name,
+            user_display_name=profile.name or name,
             challenge=self._challenge(member.id),
             authenticator_selection=structs.AuthenticatorSelectionCriteria(
                 resident_key=structs.ResidentKeyRequirement.REQUIRED,
                 user_verification=structs.UserVerificationRequirement.REQUIRED,
             ),
             exclude_credentials=[
-                structs.PublicKeyCredentialDescriptor(each.value.credential) for each in await self.of(member)
+                structs.PublicKeyCredentialDescriptor(passkey.value.credential)
+                for passkey in await self.of(member)
             ],
         )
         return options_to_json(options)
 
     def options_to_sign_in(self) -> str:
-        """What a browser needs to offer its passkeys, as JSON."""
+        """Return the WebAuthn options for signing in, as JSON."""
         from webauthn import generate_authentication_options, options_to_json
         from webauthn.helpers import structs
 
@@ -132,17 +132,17 @@ class Passkeys:
             )
         )
 
-    async def add(self, member: Member, name: str, sent: str) -> None:
+    async def add(self, member: Member, name: str, credential_json: str) -> None:
         """Store the passkey that a browser made. Raises `Problem` passkey_refused."""
         from webauthn import verify_registration_response
         from webauthn.helpers.exceptions import WebAuthnException
 
         if len(await self.of(member)) >= limits.PASSKEYS_PER_MEMBER_MAX:
             raise Problem("too_many_passkeys", params={"most": limits.PASSKEYS_PER_MEMBER_MAX})
-        _, challenge = await self._asked(sent, member.id)
+        _, challenge = await self._asked(credential_json, member.id)
         try:
-            made = verify_registration_response(
-                credential=sent,
+            verified = verify_registration_response(
+                credential=credential_json,
                 expected_challenge=challenge,
                 expected_rp_id=self._host,
                 expected_origin=self._origin,
@@ -150,61 +150,61 @@ class Passkeys:
             )
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
-        value = Passkey(name, made.credential_id, made.credential_public_key, made.sign_count)
-        identity, now_ms = _identity(made.credential_id), self._clock.now_ms()
+        value = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
+        identity, now_ms = _identity(verified.credential_id), self._clock.now_ms()
         record = self._records.new(member.organizer, identity, value, now_ms, about=member.id)
         if not all(await self._records.add(record)):
             raise Problem("passkey_refused")
 
-    async def signed_in(self, sent: str) -> Member:
+    async def signed_in(self, credential_json: str) -> Member:
         """The member whose passkey a browser used. Raises `Problem` passkey_refused."""
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
 
-        credential, challenge = await self._asked(sent, _SIGN_IN)
+        credential, challenge = await self._asked(credential_json, _SIGN_IN)
         member = await self._sign_ins.members.member(_text(credential.response.user_handle or ""))
-        known = None
+        record = None
         if member is not None:
-            known = await self._records.get(member.organizer, _identity(_bytes(credential.raw_id)))
-        if member is None or known is None or known.document.about != member.id:
+            record = await self._records.get(member.organizer, _identity(_bytes(credential.raw_id)))
+        if member is None or record is None or record.document.about != member.id:
             raise Problem("passkey_refused")
         try:
-            used = verify_authentication_response(
-                credential=sent,
+            verified = verify_authentication_response(
+                credential=credential_json,
                 expected_challenge=challenge,
                 expected_rp_id=self._host,
                 expected_origin=self._origin,
-                credential_public_key=known.value.public_key,
-                credential_current_sign_count=known.value.uses,
+                credential_public_key=record.value.public_key,
+                credential_current_sign_count=record.value.uses,
                 require_user_verification=True,
             )
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
-        value = msgspec.structs.replace(known.value, uses=used.new_sign_count, used_ms=self._clock.now_ms())
-        if await self._records.change(known, value) is None:  # used elsewhere at the same moment, or removed
+        value = msgspec.structs.replace(
+            record.value, uses=verified.new_sign_count, used_ms=self._clock.now_ms()
+        )
+        if await self._records.change(record, value) is None:  # used elsewhere at the same moment, or removed
             raise Problem("passkey_refused")
         return member
 
     async def rename(self, member: Member, passkey: str, name: str) -> None:
-        """Give a passkey another name."""
-        known = await self._own(member, passkey)
-        await self._records.change(known, msgspec.structs.replace(known.value, name=name))
+        record = await self._own(member, passkey)
+        await self._records.change(record, msgspec.structs.replace(record.value, name=name))
 
     async def remove(self, member: Member, passkey: str) -> None:
-        """Remove a passkey."""
-        known = await self._own(member, passkey)
-        await self._records.remove(member.organizer, known.id)
+        record = await self._own(member, passkey)
+        await self._records.remove(member.organizer, record.id)
 
     async def _own(self, member: Member, passkey: str) -> Record[Passkey]:
-        known = await self._records.get(member.organizer, passkey)
-        if known is None or known.document.about != member.id:
+        record = await self._records.get(member.organizer, passkey)
+        if record is None or record.document.about != member.id:
             raise Problem("not_found")
-        return known
+        return record
 
-    async def _asked(self, sent: str, purpose: str) -> tuple[_Credential, bytes]:
-        """The answer to a challenge of ours, once. Raises `Problem`."""
+    async def _asked(self, credential_json: str, purpose: str) -> tuple[_Credential, bytes]:
+        """Parse a credential, verify its challenge and mark the challenge as used. Raises `Problem`."""
         try:
-            credential = msgspec.json.decode(sent, type=_Credential)
+            credential = msgspec.json.decode(credential_json, type=_Credential)
             data = msgspec.json.decode(_bytes(credential.response.client_data_json), type=_ClientData)
             challenge = _bytes(data.challenge)
         except (msgspec.MsgspecError, ValueError) as error:

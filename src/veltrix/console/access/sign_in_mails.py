@@ -1,6 +1,7 @@
-"""Mails that sign members in: a link that somebody asked for, and invitations.
+"""Sends sign-in links and team invitations by mail.
 
-No answer reveals whether an address belongs to a member: the mail is written after the answer.
+A requested link is mailed in the background, so the response does not reveal whether an address belongs to a
+member.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ class SignInMail(DirectMail):
 
 
 class TeamSignInMail(SignInMail):
-    """A link for one team, which may go through the account of that team."""
+    """A sign-in link for one team, which may be sent through that team's mail account."""
 
     kind = NoticeKind.TEAM_SIGN_IN
 
@@ -55,7 +56,7 @@ class InvitationMail(DirectMail):
 
 
 class SignInMails:
-    """Asks notification to send them."""
+    """Queues mails to members with the notification service."""
 
     def __init__(
         self,
@@ -108,8 +109,11 @@ class SignInMails:
             await settings.forget_mails(member.organizer, [member.address])
 
     async def _send_link(self, email: str, language: str) -> None:
-        """The link for all teams of a mailbox goes only through the deployment's mail server. While that
-        does not work, each organizer's account sends a link for that team alone, as its owners can make."""
+        """Mail a sign-in link that is valid for all teams of an address.
+
+        That link is sent only through the deployment's mail server. If the server is not working, each
+        organizer's mail account sends a link for its own team, which that team's owners could create anyway.
+        """
         try:
             members = await self._sign_ins.of_mailbox(email)
             if not members:
@@ -129,6 +133,6 @@ class SignInMails:
         return f"{self._settings.current.base_url}/console/sign-in/{token}"
 
     async def tell(self, member: Member, mail: DirectMail, once: str = "") -> None:
-        """Mail a member. The same mail goes out `once` under this name."""
+        """Mail a member. `once` is an optional deduplication key."""
         profile = self._sign_ins.profile(member)
         await self._mailer.send_to_member(member, profile.email, profile.name, mail, once)

@@ -59,12 +59,11 @@ class Welcome:
 
     @open_page("GET", "/sign-in", "signInPage", Audience.EVERYBODY)
     async def ask(self, request: HttpRequest) -> HttpResponse:
-        """How to sign in."""
         return await self._page(request)
 
     @open_page("POST", "/sign-in", "signInMail", Audience.EVERYBODY)
     async def mail(self, request: HttpRequest) -> HttpResponse:
-        """Mail a link to an address. The answer is the same whether or not it belongs to a member."""
+        """Mail a sign-in link. The response does not reveal whether the address belongs to a member."""
         fields = await self._fields(request)
         email = fields.get("email", "").strip()
         faults = list(check_email("email", email, self.console.settings.current.private_domains))
@@ -80,7 +79,7 @@ class Welcome:
 
     @open_page("GET", "/sign-in/passkey", "signInOptions", Audience.EVERYBODY)
     async def passkey_options(self, _: HttpRequest) -> HttpResponse:
-        """What the browser needs to offer its passkeys."""
+        """Return the WebAuthn options for signing in."""
         return HttpResponse(200, self._passkeys.options_to_sign_in().encode())
 
     @open_page("POST", "/sign-in/passkey", "signInPasskey", Audience.EVERYBODY)
@@ -97,9 +96,9 @@ class Welcome:
     async def offer(self, request: HttpRequest) -> HttpResponse:
         """The page of a sign-in link. It only shows a button, because mail scanners open links."""
         link = await self.console.sign_ins.waiting(request.params["token"])
-        answer = await self._page(request, link=link, expired=link is None)
-        answer.status = 410 if link is None else 200
-        return answer
+        response = await self._page(request, link=link, expired=link is None)
+        response.status = 410 if link is None else 200
+        return response
 
     @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
     async def enter(self, request: HttpRequest) -> HttpResponse:
@@ -123,18 +122,17 @@ class Welcome:
 
     @console_form("/sign-out", "signOut", ANY_ROLE)
     async def leave(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
-        """End the session."""
         await self.console.sign_ins.end(visitor.visit)
-        answer = visitor.go("/console/sign-in")
-        answer.headers.append(self.console.cookie(COOKIE, "", 0))
-        return answer
+        response = visitor.go("/console/sign-in")
+        response.headers.append(self.console.cookie(COOKIE, "", 0))
+        return response
 
     async def _member(self, link: SignIn, fields: Fields) -> Member | None:
         """The member to sign in. The first owner names their organization. Raises `Problem`."""
         sign_ins = self.console.sign_ins
         if link.member:
             members = await sign_ins.of_link(link)
-            chosen = [each for each in members if each.id == fields.get("member")] or members
+            chosen = [candidate for candidate in members if candidate.id == fields.get("member")] or members
             return chosen[0] if len(chosen) == 1 else None
         organizer = short_name(fields.get("organizer", "")) or fields.get("existing", "")
         faults = list(check_line("name", fields.get("name", "")))
@@ -149,22 +147,22 @@ class Welcome:
         await sign_ins.members.save(member)
         return member
 
-    async def _name(self, organizer: str, typed: str) -> None:
+    async def _name(self, organizer: str, entered_name: str) -> None:
         """Keep the name of a new organization as it was typed, for its pages and mails."""
         brandings = self.console.brandings
-        known = await brandings.stored(organizer)
-        if typed and not known.name:
-            name = typed[: limits.TEXT_MAX_CHARS]
-            await brandings.save(organizer, "", msgspec.structs.replace(known, name=name))
+        branding = await brandings.stored(organizer)
+        if entered_name and not branding.name:
+            name = entered_name[: limits.TEXT_MAX_CHARS]
+            await brandings.save(organizer, "", msgspec.structs.replace(branding, name=name))
 
     async def _organizers(self) -> list[str]:
-        """Those that exist although nobody has signed in yet: by their events and API keys."""
+        """Return the organizers that already have events or API keys, for the first owner to choose from."""
         with_keys = {key.organizer for key in await self._access.keys()}
         with_events = await self._queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
 
     async def _fields(self, request: HttpRequest) -> Fields:
-        """The fields of a form. Another site must not sign people in to an account that is not theirs."""
+        """Parse the submitted form, rejecting cross-site requests to prevent login CSRF."""
         if request.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
             raise Problem("form_expired")
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
@@ -184,7 +182,7 @@ class Welcome:
         language = console.language(request)
         faults = {} if problem is None else faults_of(problem, language)
         request.mail_state = await console.mail_states.of(ANYBODY)
-        answer = console.render(
+        response = console.render(
             request,
             "sign_in.html",
             link=link,
@@ -198,6 +196,6 @@ class Welcome:
             faults=faults,
         )
         if problem is not None:
-            answer.status = problem.status
-            answer.headers += problem.headers
-        return answer
+            response.status = problem.status
+            response.headers += problem.headers
+        return response

@@ -21,7 +21,6 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _CHOSEN: Final = "event."
-"""Begins the names of the checkboxes for single events."""
 
 
 class TeamPages:
@@ -181,7 +180,7 @@ def _fields_of(member: MemberOut) -> Fields:
 
 
 def _events_in(fields: Fields) -> list[str]:
-    """The events that were chosen; none are all."""
+    """Return the selected event ids. An empty list grants access to all events."""
     return [
         name.removeprefix(_CHOSEN) for name, value in fields.items() if name.startswith(_CHOSEN) and value
     ]

@@ -1,1 +1,1 @@
-"""What all pages of the console use: signing in, reading an event, forms and their mistakes."""
+"""Shared code of the console pages: sessions, API access, rendering and form handling."""

@@ -54,13 +54,13 @@ class MemberApi:
         return has_scope(self._key, scope)
 
     def sees(self, event: str) -> bool:
-        """Whether the member may see this event, or pages without one."""
+        """Whether the member may access this event. True for an empty id."""
         return not event or self._key.sees(event)
 
     async def read(self, response_type: type[_Response], path: str, /, **query: object) -> _Response:
         """The response to a GET request. Empty query parameters are left out."""
-        given = {name: str(value) for name, value in query.items() if value}
-        return msgspec.convert(await self._json("GET", path, query=given), response_type)
+        parameters = {name: str(value) for name, value in query.items() if value}
+        return msgspec.convert(await self._json("GET", path, query=parameters), response_type)
 
     async def find(self, response_type: type[_Response], path: str, missing: str) -> _Response | None:
         """Like `read`, but None instead of the problem with the code `missing`."""
@@ -81,7 +81,7 @@ class MemberApi:
         key: str = "",
         headers: Mapping[str, str] | None = None,
     ) -> _Response:
-        """The response to any other request."""
+        """Send a request and decode the response as `response_type`."""
         return msgspec.convert(await self._json(method, path, body, key=key, headers=headers), response_type)
 
     async def post(self, path: str, body: object = None, *, key: str = "") -> None:
@@ -106,19 +106,19 @@ class MemberApi:
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Any:
-        """The JSON that the API answers with. Raises `Problem`, also for a decision that takes too long."""
-        if unread := list(_unread(body)):
-            raise invalid_body(*unread)
-        sent = b"" if body is None else msgspec.json.encode(body)
+        """Send a request and return the decoded JSON. Raises `Problem`, also if the decision times out."""
+        if faults := list(_unread(body)):
+            raise invalid_body(*faults)
+        encoded_body = b"" if body is None else msgspec.json.encode(body)
         patience = self._call.patience
         key = key or patience.new_key()
-        attempt = partial(self.send, method, path, sent, key=key, query=query, headers=headers)
-        answer = await patience.retry(attempt, lambda response: response.status == 202)
-        if not isinstance(answer, HttpResponse):
+        attempt = partial(self.send, method, path, encoded_body, key=key, query=query, headers=headers)
+        response = await patience.retry(attempt, lambda response: response.status == 202)
+        if not isinstance(response, HttpResponse):
             raise TypeError(f"{method} {path} streams its answer; use `send`")
-        if answer.status == 202:
+        if response.status == 202:
             raise Problem("overloaded").retry_after(5)
-        return msgspec.json.decode(answer.body) if answer.body else None
+        return msgspec.json.decode(response.body) if response.body else None
 
     async def send(
         self,
@@ -130,35 +130,37 @@ class MemberApi:
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Sendable:
-        """The answer of an operation, to read or to pass on to the browser. Raises `Problem`."""
+        """Call an API operation and return its raw response. Raises `Problem`."""
         endpoint, params = self._router.find(path)
         operation = endpoint.operations.get(method)
         if operation is None:
             raise Problem("not_found")
         accepted = parse_accept_language(self._call.headers.get(b"accept-language", b""))
-        chosen = lenient_query(self._call.scope).get("lang", "")
-        given = {
-            "accept-language": language_of(chosen, *accepted, among=CONSOLE_LANGUAGES),
+        query_language = lenient_query(self._call.scope).get("lang", "")
+        request_headers = {
+            "accept-language": language_of(query_language, *accepted, among=CONSOLE_LANGUAGES),
             **(headers or {}),
         }
         if key:
-            given["idempotency-key"] = key
+            request_headers["idempotency-key"] = key
         if body:
-            given.setdefault("content-type", "application/json")
+            request_headers.setdefault("content-type", "application/json")
         scope = {
             **self._call.scope,
             "method": method,
             "path": path,
             "query_string": urlencode(query or {}).encode(),
-            "headers": [(name.encode(), value.encode("latin-1", "replace")) for name, value in given.items()],
+            "headers": [
+                (name.encode(), value.encode("latin-1", "replace")) for name, value in request_headers.items()
+            ],
         }
         messages = [{"type": "http.request", "body": body, "more_body": False}]
 
         async def receive() -> Any:
             return messages.pop() if messages else await self._call.receive()
 
-        asked = HttpRequest(scope, receive, params, self._call.trace_id, self._call.trace)
-        return await call_as(self._key, operation, asked)
+        request = HttpRequest(scope, receive, params, self._call.trace_id, self._call.trace)
+        return await call_as(self._key, operation, request)
 
 
 def _if_match(version: int | None) -> dict[str, str]:
@@ -166,12 +168,12 @@ def _if_match(version: int | None) -> dict[str, str]:
 
 
 def _unread(value: object, pointer: str = "") -> Iterator[FieldFault]:
-    """Where a body has no number, because nobody could read what was typed."""
+    """Yield a field error for each `ParseFailure` in a request body."""
     if isinstance(value, ParseFailure):
         yield FieldFault(pointer, value.code, value.params)
     elif isinstance(value, dict):
-        for name, each in value.items():
-            yield from _unread(each, f"{pointer}/{name}")
+        for name, item in value.items():
+            yield from _unread(item, f"{pointer}/{name}")
     elif isinstance(value, list):
-        for index, each in enumerate(value):
-            yield from _unread(each, f"{pointer}/{index}")
+        for index, item in enumerate(value):
+            yield from _unread(item, f"{pointer}/{index}")

@@ -1,7 +1,7 @@
-"""Asks before an action that mails people, ends tickets or closes a sale: the page says whom it concerns.
+"""Confirmation pages for actions that send mail, cancel tickets or close a sale.
 
-The question is a page with the same form, so it works without scripts. Programs that use the API are not
-asked.
+The page states who is affected and resubmits the original form, so it works without JavaScript. The form
+field `sure` lists the confirmations given so far.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _HARMLESS: Final = (
 
 
 def confirmed(fields: Fields) -> bool:
-    """Whether the member has answered the question already."""
+    """Whether the member has already confirmed the form."""
     return "sure" in fields
 
 
-def ask(  # noqa: PLR0913 - each is a part of the page that some question has
+def ask(  # noqa: PLR0913 - one parameter per optional part of the page
     visitor: Visitor,
     event: EventOut | None,
     fields: Fields,
@@ -60,24 +60,27 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     preselected: bool = True,
     options: Sequence[tuple[str, str]] = (),
 ) -> HttpResponse:
-    """The page that asks the question with this name in the texts. `people` get a mail, and `money` moves.
-    `choice` is something that they can have as well, which is a field and a text of this name. `later`: the
-    same can happen to all later dates. `preview` has what is `new`, and for which `dates`. `note` follows the
-    choice. One of `seats` (number, name, price) must be chosen. `back` is the page before, if its address is
-    not the form's. `announced` (field, before, now) are changes that can have a note, or be silent.
-    `options` are the values of the choice with their labels, the suggested one first."""
+    """Render the confirmation page whose texts are stored under `name`.
+
+    `people` is the number of mail recipients; `who` and `money` are inserted into the texts. `choice` names
+    an optional extra field and its text, `options` are its (value, label) pairs with the default first, and
+    `note` appears below it. `later` offers to apply the action to later occurrences, and `preview` lists the
+    changes (`new`) and affected `dates`. `seats` are tickets (number, name, price), of which one must be
+    selected. `back` is the previous page, if its URL differs from the form's. `announced` lists changes
+    (field, old, new) that can be announced with a note or made silently.
+    """
     words = visitor.text["questions"]
-    own_promise = words[name].get("mailed")
-    told = own_promise or words["mails" if people else "mails_zero"].format(count=people)
+    custom_notice = words[name].get("mailed")
+    mail_notice = custom_notice or words["mails" if people else "mails_zero"].format(count=people)
     if fields.get("notify") == "no" and name == "later_dates":
-        told = words["mails_zero"]
-    elif people or own_promise:
-        told = visitor.promise(f"{told} {words[name].get('mail_content', '')}".strip())
-    own = _OWN if announced is None else (*_OWN, "change_note")
+        mail_notice = words["mails_zero"]
+    elif people or custom_notice:
+        mail_notice = visitor.promise(f"{mail_notice} {words[name].get('mail_content', '')}".strip())
+    control_fields = _OWN if announced is None else (*_OWN, "change_note")
     return visitor.page(
         "confirmation.html",
         event=event,
-        sent=[(field, value) for field, value in fields.items() if field not in own],
+        sent=[(field, value) for field, value in fields.items() if field not in control_fields],
         announced=announced,
         change_note=fields.get("change_note", ""),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
@@ -92,12 +95,12 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
         page_before=back,
         preview=preview,
         choice_text=words["choices"][choice].format(money=money, who=who) if choice else "",
-        **{part: text.format(told=told, who=who, money=money) for part, text in words[name].items()},
+        **{part: text.format(told=mail_notice, who=who, money=money) for part, text in words[name].items()},
     )
 
 
 async def people_of(visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE) -> int:
-    """The registrations whose people are told when something happens to the event."""
+    """Count the registrations that are notified about changes to the event."""
     if event.status == "draft":
         return 0
     counts = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).registrations
@@ -105,7 +108,7 @@ async def people_of(visitor: Visitor, event: EventOut, statuses: Sequence[str] =
 
 
 async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
-    """The invited people who hear of a new time or place although they have not registered."""
+    """Count the invitees who have not replied. They are also notified of a new time or place."""
     if event.status != "open":
         return 0
     invited = (await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=1)).counts
@@ -115,22 +118,24 @@ async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
 async def settings_question(
     visitor: Visitor, event: EventOut, changes: dict[str, Any], sure: str = ""
 ) -> tuple[str, int] | None:
-    """The next question before these changes of an event, and the number of people it concerns. `sure` has
-    those that were answered already."""
+    """Return the next confirmation that these changes need, and the number of people affected.
+
+    `sure` lists the confirmations already given.
+    """
     if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
     people = await people_of(visitor, event)
     current, now_ms = event_json(event), visitor.console.clock.now_ms()
     windows = changes.get("windows", current["windows"])
     closes = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
-    known = {code.id for code in event.access_codes or ()}
-    new = [each for each in changes.get("access_codes", ()) if each.get("id") not in known]
+    existing_ids = {code.id for code in event.access_codes or ()}
+    new_codes = [code for code in changes.get("access_codes", ()) if code.get("id") not in existing_ids]
     moves = any(name in changes and changes[name] != current[name] for name in ANNOUNCED_FIELDS)
     if moves:
         people += await unanswered_invitations(visitor, event)
     questions = {
         "move_event": bool(people) and moves,
-        "lock_event": any(each.get("locks", True) for each in new),
+        "lock_event": any(code.get("locks", True) for code in new_codes),
         "close_event": closes and event.status == "open",
     }
     answered = sure.split()
@@ -144,11 +149,13 @@ async def settings_question(
         entrants = await people_of(visitor, event, ["entered"])
         if entrants:
             return "move_draw", entrants
-    return next(((name, people) for name, asks in questions.items() if asks and name not in answered), None)
+    return next(
+        ((name, people) for name, applies in questions.items() if applies and name not in answered), None
+    )
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:
-    """Whether people can register at this time. A time that cannot be read is the API's to refuse."""
+    """Whether registration is open at `now_ms`. Invalid times are left for the API to reject."""
 
     def instant(text: str | None, default: float) -> float:
         try:
@@ -157,5 +164,6 @@ def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:
             return now_ms
 
     return not windows or any(
-        instant(each["opens_at"], 0) <= now_ms < instant(each["closes_at"], float("inf")) for each in windows
+        instant(window["opens_at"], 0) <= now_ms < instant(window["closes_at"], float("inf"))
+        for window in windows
     )

@@ -8,6 +8,9 @@ from veltrix.web.requests import HttpRequest
 
 
 def cookies_of(request: HttpRequest) -> dict[str, str]:
-    """A request's cookies by name. Python's own parser stops at the first one that it does not like, and
-    programs on the same host set such cookies."""
+    """Return the request's cookies by name.
+
+    The standard library's parser stops at the first malformed cookie, which other applications on the same
+    host may set.
+    """
     return cookie_parser(request.headers.get(b"cookie", b"").decode("latin-1"))

@@ -1,5 +1,7 @@
-"""What a course costs with all its dates: each date has a price of its own, which is easily taken for that of
-the whole."""
+"""Total prices of a course: a series whose occurrences are sold only together.
+
+Prices are set per occurrence, and are easily mistaken for the total.
+"""
 
 from __future__ import annotations
 
@@ -16,42 +18,48 @@ from veltrix.series.updates import running_update
 
 
 async def course_prices(visitor: Visitor, event: EventOut) -> list[str]:
-    """The price of each ticket for all dates of the course that an event belongs to; none if its dates are
-    also sold alone."""
+    """Describe each ticket type's total price for the event's course; empty if it is not in a course."""
     series = event.id if event.id.startswith(SERIES) else event.series
     if not series or event.categories[0].card:
         return []
     if not (await visitor.api.read(SeriesOut, f"/v1/series/{series}")).only_together:
         return []
     events = await events_of_course(visitor, series)
-    dates = sorted(events.values(), key=lambda each: each.id != event.id)
+    dates = sorted(events.values(), key=lambda occurrence: occurrence.id != event.id)
     return prices_for(visitor, dates) if dates else []
 
 
 async def events_of_course(visitor: Visitor, series: str) -> dict[str, EventOut]:
-    """The events that a course consists of, also those that are over, by their times in the calendar.
-    None while they are being created or changed, because their total would be wrong."""
+    """Return a course's events, including past ones, by planned start time.
+
+    The result is empty while events are being created or updated, because their total would be wrong.
+    """
     if await running_update(visitor.console.jobs, visitor.member.organizer, series):
         return {}
-    whole = await visitor.api.read(SeriesOut, f"/v1/series/{series}")
+    course = await visitor.api.read(SeriesOut, f"/v1/series/{series}")
     page = await visitor.api.read(SeriesDatePage, f"/v1/series/{series}/dates", limit=limits.PAGE_MAX_ROWS)
-    if are_being_created(whole, page.items):
+    if are_being_created(course, page.items):
         return {}
-    found = await visitor.api.read(EventPage, "/v1/events", series=series, limit=limits.PAGE_MAX_ROWS)
-    events = {each.id: each for each in found.items if each.status != "cancelled"}
+    event_page = await visitor.api.read(EventPage, "/v1/events", series=series, limit=limits.PAGE_MAX_ROWS)
+    events = {event.id: event for event in event_page.items if event.status != "cancelled"}
     return {
         date.planned_at: events[date.event] for date in page.items if date.event in events and not date.extra
     }
 
 
 def prices_for(visitor: Visitor, dates: Sequence[EventOut]) -> list[str]:
-    """The price of each ticket of the first date, for all these dates together."""
-    words, found = visitor.text["series"]["course_price"], []
-    for ticket in dates[0].categories:
+    """Describe the total price over all `dates` for each ticket type of the first one."""
+    words, lines = visitor.text["series"]["course_price"], []
+    for ticket_type in dates[0].categories:
         prices = [
-            each.price.amount_minor for date in dates for each in date.categories if each.key == ticket.key
+            candidate.price.amount_minor
+            for date in dates
+            for candidate in date.categories
+            if candidate.key == ticket_type.key
         ]
-        if ticket.addon_to is None and any(prices):
-            total = visitor.fmt.money(sum(prices), ticket.price.currency)
-            found.append(words.format(ticket=text_of(ticket.title, visitor), sum=total, count=len(prices)))
-    return found
+        if ticket_type.addon_to is None and any(prices):
+            total = visitor.fmt.money(sum(prices), ticket_type.price.currency)
+            lines.append(
+                words.format(ticket=text_of(ticket_type.title, visitor), sum=total, count=len(prices))
+            )
+    return lines

@@ -1,6 +1,4 @@
-"""What console pages say where the changes of two people contradict each other.
-
-`veltrix.web.form_merging` finds that, and keeps what does not."""
+"""Error messages for conflicting edits of a form, as detected by `veltrix.web.form_merging`."""
 
 from __future__ import annotations
 
@@ -13,38 +11,38 @@ from veltrix.web.form_merging import MergeResult, merge_form
 from veltrix.web.problems import Problem
 
 OUTDATED: Final = ("precondition_failed", Refusal.VERSION_CONFLICT.value)
-"""The problems of a change that was made to an older version."""
+"""Problem codes for a change based on an outdated version."""
 CHANGED: Final = Problem(OUTDATED[0])
-"""What a page shows with the fields that two people changed; `layout.html` has words of its own for it."""
+"""The problem shown for conflicting edits; `layout.html` has a dedicated message for it."""
 
 
 class Contradiction(Problem):
-    """Two people changed the same field. `both` has the words of this person, and those of the others."""
+    """Two people changed the same field. `merge` holds both versions."""
 
-    def __init__(self, both: MergeResult) -> None:
+    def __init__(self, merge: MergeResult) -> None:
         super().__init__(OUTDATED[0])
-        self.both = both
+        self.both = merge
 
 
-def together(sent: Mapping[str, str], present: Mapping[str, str]) -> Fields:
-    """The fields with the changes of both. Raises `Contradiction`."""
-    both = merge_form(sent, present)
-    if not both.is_conflict_free:
-        raise Contradiction(both)
-    return both.fields
+def together(submitted: Mapping[str, str], current: Mapping[str, str]) -> Fields:
+    """Merge the submitted fields with concurrent changes. Raises `EditConflict`."""
+    merge = merge_form(submitted, current)
+    if not merge.is_conflict_free:
+        raise Contradiction(merge)
+    return merge.fields
 
 
 def faults_in(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
-    """What is wrong, by JSON pointer; or by the name of a field what others wrote there meanwhile."""
+    """Return error messages by JSON pointer or, for an edit conflict, by field name."""
     if isinstance(problem, Contradiction):
         return faults_of(visitor, problem.both)
     return visitor.faults(problem)
 
 
-def faults_of(visitor: Visitor, both: MergeResult) -> dict[str, str]:
-    """What to tell this person at each field: what others wrote there meanwhile."""
+def faults_of(visitor: Visitor, merge: MergeResult) -> dict[str, str]:
+    """Return a message for each conflicting field, quoting the other person's value."""
     words = visitor.text["merging"]
     faults = {
-        name: words["theirs"].format(text=text or words["nothing"]) for name, text in both.theirs.items()
+        name: words["theirs"].format(text=text or words["nothing"]) for name, text in merge.theirs.items()
     }
-    return faults | ({"removed": words["removed"]} if both.removed else {})
+    return faults | ({"removed": words["removed"]} if merge.removed else {})

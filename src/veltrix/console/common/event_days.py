@@ -29,8 +29,11 @@ def day_entry(starts: datetime, ends: datetime) -> dict[str, str]:
 
 
 def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
-    """The days of a long event; none for a single day or night. All have its hours. If it ends earlier in the
-    day than it starts, the times that are not given are the usual ones."""
+    """Split a multi-day event into days; return an empty list for a single day or night.
+
+    Each day uses the event's start and end time. Unless the end time is later in the day than the start time,
+    the times in between default to 9:00 and 18:00.
+    """
     start, end = parse_local_time(starts_at), parse_local_time(ends_at)
     if start is None or end is None or end <= start or is_overnight(start, end):
         return []

@@ -47,12 +47,12 @@ class EventSentences:
         return self.say(unit, count=minutes // size)
 
     def before_start(self, hours: int) -> str:
-        """`2 days before`."""
+        """Describe a time before the start, such as "2 days before"."""
         unit, count = ("hours", hours) if hours % 24 else ("days", hours // 24)
         return self.say(f"{unit}_before", count=count)
 
     def until(self, hours: int | None) -> str:
-        """`until 2 days before`."""
+        """Describe a deadline, such as "until 2 days before"."""
         return self.say("until", time=self.before_start(hours)) if hours else self.say("until_start")
 
     def tickets(self) -> str:
@@ -98,7 +98,7 @@ class EventSentences:
         return self.say("approval_some" if takes_applications(self._event) else "no_approval")
 
     def payment_methods(self) -> str:
-        """Empty if there are none."""
+        """Describe the payment methods; empty if there are none."""
         payment = self._event.payment
         if payment is None:
             return ""

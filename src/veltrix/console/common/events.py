@@ -1,4 +1,4 @@
-"""Events as pages read them."""
+"""Helpers that read events and related data from the API for console pages."""
 
 from __future__ import annotations
 
@@ -21,8 +21,10 @@ from veltrix.web.problems import Problem
 
 
 async def read_event(visitor: Visitor) -> EventOut:
-    """The event of a page; a single one if its series was dissolved, or is not the member's. Raises `Problem`
-    unknown_event for another organizer's."""
+    """Read the event in the request path. Raises `Problem` unknown_event for another organizer's event.
+
+    `series` is cleared if the series was dissolved or the member may not access it.
+    """
     event = await visitor.api.read(EventOut, f"/v1/events/{visitor.event_id}")
     if event.organizer != visitor.member.organizer:
         raise Problem("unknown_event")
@@ -43,12 +45,12 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
 
 
 def titles_of(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """The tickets' names by their keys; with the price, where it changes and the name does not."""
+    """Return ticket type names by key, adding the price to names that are not unique."""
     ticket_types = event.categories
     names = {ticket_type.key: text_of(ticket_type.title, visitor) for ticket_type in ticket_types}
-    often = Counter(names.values())
+    name_counts = Counter(names.values())
     for ticket_type in ticket_types:
-        if often[names[ticket_type.key]] > 1:
+        if name_counts[names[ticket_type.key]] > 1:
             names[ticket_type.key] += (
                 f" ({visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)})"
             )
@@ -61,7 +63,7 @@ def best(text: dict[str, Any], visitor: Visitor) -> str:
 
 
 def is_paid(event: EventOut) -> bool:
-    """Whether something costs money."""
+    """Whether any ticket type has a price."""
     return any(ticket_type.price.amount_minor for ticket_type in event.categories)
 
 
@@ -80,13 +82,13 @@ async def payment_account(visitor: Visitor, event: EventOut) -> AccountOut | Non
 
 
 async def practises(visitor: Visitor, event: EventOut) -> bool:
-    """Whether people only practise to pay online."""
+    """Whether the event's online payments are in test mode."""
     account = await payment_account(visitor, event)
     return account is not None and account.provider == "practice"
 
 
 async def names_of(visitor: Visitor, event: str, registrations: Collection[str]) -> dict[str, str | None]:
-    """The names of some people of an event, by their registrations."""
+    """Return contact names by registration id."""
     people = await registrations_by_id(visitor, event, registrations)
     return {key: person.contact.name if person.contact else None for key, person in people.items()}
 
@@ -96,8 +98,8 @@ async def registrations_by_id(
 ) -> dict[str, RegistrationOut]:
     if not registrations:
         return {}
-    wanted = {"registrations": ",".join(sorted(set(registrations))), "limit": len(set(registrations))}
-    people = (await visitor.api.read(RegistrationPage, f"/v1/events/{event}/registrations", **wanted)).items
+    query = {"registrations": ",".join(sorted(set(registrations))), "limit": len(set(registrations))}
+    people = (await visitor.api.read(RegistrationPage, f"/v1/events/{event}/registrations", **query)).items
     return {person.id: person for person in people}
 
 

@@ -22,12 +22,14 @@ _REASONS: Final = {
     "the bank has taken the money back": "taken",
     "the provider had already made another refund of this payment": "other_refund",
 }
-"""Our texts, by Stripe's codes and by what Veltrix notes itself."""
+"""Text keys by Stripe error code or internal failure message."""
 
 
 def why_failed(detail: str, language: str) -> str:
-    """The `detail` of a refund for an organizer; empty without one. In a refusal, the code follows a
-    colon."""
+    """Explain a failed refund's `detail` to the organizer; empty if there is no detail.
+
+    If the provider rejected the request, its error code follows a colon.
+    """
     code = detail.rpartition(": ")[2].partition(",")[0]
     words = texts(language, "console")["online_payment"]["reasons"]
     return str(words[_REASONS.get(code, "other")]) if detail else ""

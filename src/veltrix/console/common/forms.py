@@ -1,4 +1,4 @@
-"""What forms about events share."""
+"""Parsing helpers shared by the event forms."""
 
 from __future__ import annotations
 
@@ -15,46 +15,46 @@ CURRENCIES: Final = sorted(MINOR_DIGITS)
 
 
 def price_of(fields: Fields, name: str) -> dict[str, Any]:
-    """A price as people type it, in the event's currency; nothing is free."""
+    """Parse a price field in the event's currency. An empty field means free."""
     currency, text = fields.get("currency", "") or "EUR", fields.get(name, "")
     minor = parse_amount(text, currency, fields.get("lang", "en")) if text.strip() else 0
     return {"amount_minor": minor, "currency": currency}
 
 
 def returning_until(fields: Fields) -> int | ParseFailure | None:
-    """How many hours before the event tickets can last be cancelled."""
+    """Parse the cancellation deadline, in hours before the event."""
     text = fields.get("returning_until", "")
     return parse_count(text) if text else None
 
 
 def steps_of(event: dict[str, Any]) -> Fields:
-    """What comes back for tickets and until when, as the form has it: a row for each step."""
+    """Convert an event's refund steps to form fields, one row per step."""
     return {
-        f"back.{row}.{name}": str(each[name])
-        for row, each in enumerate(event["refund_steps"])
+        f"back.{row}.{name}": str(step[name])
+        for row, step in enumerate(event["refund_steps"])
         for name in ("hours", "percent")
     }
 
 
 def refund_steps(fields: Fields) -> list[dict[str, Any]]:
-    """The same, as the API has it. Rows without a percentage are left out."""
+    """Parse the form's refund steps for the API, skipping rows without a percentage."""
     rows = [
         {name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %")) for name in ("hours", "percent")}
         for row in range(limits.REFUND_STEPS_MAX)
         if fields.get(f"back.{row}.percent", "").strip(" %0")
     ]
-    whole = all(isinstance(each["hours"], int) for each in rows)
-    return sorted(rows, key=lambda each: -each["hours"]) if whole else rows
+    are_hours_valid = all(isinstance(step["hours"], int) for step in rows)
+    return sorted(rows, key=lambda step: -step["hours"]) if are_hours_valid else rows
 
 
 def unique(key: str, taken: set[str]) -> str:
-    """The key, or with a number if it is taken."""
-    made, number = key, 2
-    while made in taken:
-        made, number = f"{key[:60]}-{number}", number + 1
-    return made
+    """Return `key`, with a numeric suffix if it is already taken."""
+    candidate, number = key, 2
+    while candidate in taken:
+        candidate, number = f"{key[:60]}-{number}", number + 1
+    return candidate
 
 
 def short_name(name: str) -> str:
-    """A name for addresses: `Müller & Söhne` is `mueller-soehne`."""
+    """Return a URL slug: `Müller & Söhne` becomes `mueller-soehne`."""
     return re.sub(r"[^a-z0-9]+", "-", fold_with_umlauts(name)).strip("-")[:64].strip("-")

@@ -1,4 +1,4 @@
-"""What pages need to know of the organizer's invoices, or receipts."""
+"""Access to the organizer's invoice and receipt settings for console pages."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from veltrix.ports.access import Scope
 
 
 async def invoice_details(visitor: Visitor) -> InvoiceDetails | None:
-    """What stands on all invoices; None if there are none, or if the member may not know."""
+    """Return the invoice settings, or None if they are missing or the member may not read them."""
     if visitor.member.events:
         return None
     return await visitor.api.find(InvoiceDetails, "/v1/invoice-details", "no_invoice_details")
@@ -33,9 +33,9 @@ def lacks_exemption_reason(visitor: Visitor, details: InvoiceDetails | None) -> 
 
 
 async def receipts_hint(visitor: Visitor) -> str:
-    """What stands beside a tax rate, unless the member knows that the organizer writes no receipts."""
-    may_write_them = visitor.member.events or await writes_receipts(visitor)
-    return str(visitor.text["receipts"]["vat_hint"]) if may_write_them else ""
+    """Return the hint shown beside a tax rate; empty if the organizer is known not to issue receipts."""
+    may_issue_receipts = visitor.member.events or await writes_receipts(visitor)
+    return str(visitor.text["receipts"]["vat_hint"]) if may_issue_receipts else ""
 
 
 def document_words(visitor: Visitor, *, receipts: bool) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from veltrix.messaging.mail_forecast import MailForecast
 
 
 async def mail_forecast(visitor: Visitor, time_zone: str, mails: int = 0, *, bulk: bool = True) -> str:
-    """For what is being sent and `mails` more. Empty if no sending limit delays them."""
+    """Describe when the queued mails plus `mails` new ones will be sent; empty if no limit delays them."""
     forecast = await visitor.api.read(MailForecast, "/v1/mail-forecast", mails=mails, bulk=str(bulk).lower())
     if forecast.finishes_at is None:
         return ""
@@ -25,7 +25,7 @@ async def mail_forecast(visitor: Visitor, time_zone: str, mails: int = 0, *, bul
 
 def describe_limits(visitor: Visitor, limits: SendingLimits) -> str:
     return ", ".join(
-        visitor.text["mail"]["rates"][period].format(number=visitor.fmt.count(most))
-        for period, most in msgspec.structs.asdict(limits).items()
-        if most
+        visitor.text["mail"]["rates"][period].format(number=visitor.fmt.count(limit))
+        for period, limit in msgspec.structs.asdict(limits).items()
+        if limit
     )

@@ -1,4 +1,4 @@
-"""Shows a mail's HTML within a page, which may have neither its styles nor its pictures."""
+"""Simplifies a mail's HTML for a preview within a page, removing styles and images."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _KEPT: Final = frozenset(
     "p div br hr b i s strong em del code pre h3 ul ol li blockquote table thead tbody tr th td".split()  # noqa: SIM905 - shorter
 )
 _RENAMED: Final = {"a": "u"}
-"""The links of a preview open nothing."""
+"""Tag replacements: links become underlined text in a preview."""
 
 
 class _Simplifier(HTMLParser):

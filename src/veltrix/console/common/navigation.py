@@ -27,7 +27,7 @@ _EVENT_PAGES: Final = ("", "events", "series", "restore")
 _FINANCE_PAGES: Final = ("finances",)
 _TEAM_PAGES: Final = ("team", "keys", "changes")
 _SETTINGS_PAGES: Final = ("legal", "mail-account", "suppressions", "webhooks")
-"""They belong to the organization's first tab."""
+"""Pages under the organization's first tab."""
 _TAB_OF_PAGE: Final = {
     "actions": "people",
     "add": "people",
@@ -63,9 +63,9 @@ _FINISHED: Final = ("ended", "cancelled")
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The same on all tabs of an event, a series or a section.
+    """The page header shared by all tabs of an event, a series or a section.
 
-    On phones, `buttons` and `main_action` move into the menu, and `back` replaces the bar of sections.
+    On phones, `buttons` and `main_action` move into the menu, and `back` replaces the section bar.
     """
 
     title: str
@@ -80,7 +80,7 @@ class Header:
 
 
 def public_url(event: EventOut) -> str:
-    """The readable address of the event's page. The API's has its id."""
+    """Return the event page's URL with the slug instead of the id."""
     if event.series:  # the readable address may lead to all dates
         return event.url
     return f"{event.url.removesuffix(event.id)}{event.organizer}/{event.slug}"
@@ -196,16 +196,18 @@ class Navigation:
         return Badge(self._text["status"][sale.state].format(time=opens), _TONES.get(sale.state, "plain"))
 
     def standing_notice(self, mail_state: MailState) -> Notice | None:
-        """What every page says until it is solved."""
+        """Return the warning shown on every page while mail delivery is not working."""
         if mail_state is MailState.WORKING or self._section == "mail-account":
             return None
         words = self._text["mail"]
-        way_out = Link(words["way_out"][mail_state], "/console/mail-account", dialog=True)
+        fix_link = Link(words["way_out"][mail_state], "/console/mail-account", dialog=True)
         may_open = not self._member.events and self._member.role is not Role.DOOR
-        return Notice(words["broken"], words["consequence"][mail_state], "bad", way_out if may_open else None)
+        return Notice(
+            words["broken"], words["consequence"][mail_state], "bad", fix_link if may_open else None
+        )
 
     def apply_to_later(self, event: EventOut | None) -> Link | None:
-        """The link that gives later occurrences what was changed about this one."""
+        """Return the link that applies this occurrence's changes to later occurrences."""
         if not (event and event.series and self._may_write) or event.categories[0].card:
             return None
         href = f"/console/series/{event.series}/later?event={event.id}"

@@ -1,4 +1,4 @@
-"""Money that belongs to whoever paid for a ticket, and not to the person who has it now."""
+"""Describes refunds owed to the original payer of a transferred ticket."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from veltrix.console.common.pages import Visitor
 
 
-def owed_to_giver(visitor: Visitor, giver: dict[str, Any]) -> str:
-    """The sentence that says whom to send it. `giver` is `owed_to` of a refund."""
+def owed_to_giver(visitor: Visitor, payer: dict[str, Any]) -> str:
+    """Return a sentence naming the refund's recipient. `payer` is the refund's `owed_to`."""
     words = visitor.text["online_payment"]
-    return str(words["owed_to" if giver["email"] else "owed_to_unknown"].format(**giver))
+    return str(words["owed_to" if payer["email"] else "owed_to_unknown"].format(**payer))

@@ -1,4 +1,4 @@
-"""Dialogs for the whole organization lead back to the event's page that they were opened from."""
+"""Lets organization-wide dialogs return to the event page that opened them (the origin)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _EVENT_PAGE: Final = re.compile(r"/console/events/\w+(/settings)?", re.ASCII)
 
 
 def origin_of(visitor: Visitor) -> str:
-    """Empty unless the request names an event's overview or settings."""
+    """Return the `back` parameter if it is an event's overview or settings page, else an empty string."""
     origin = visitor.query.get("back", "")
     return origin if _EVENT_PAGE.fullmatch(origin) else ""
 

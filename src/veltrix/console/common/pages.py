@@ -63,7 +63,7 @@ Fields = dict[str, str]
 
 
 class Visitor:
-    """A signed-in request: the member, the API as they may use it, and how to answer."""
+    """The context of a signed-in request: the member, their API client and response helpers."""
 
     def __init__(
         self, console: ConsolePages, request: HttpRequest, visit: Visit, router: InProcessRouter
@@ -125,7 +125,7 @@ class Visitor:
         values = {"key": self.new_key(), "faults": self.field_faults(problem), **values}
         if problem is not None and problem.status >= 500 and self._submitted_key:
             values["key"] = self._submitted_key  # the form may still take effect
-        answer = self.console.render(
+        response = self.console.render(
             self.call,
             template,
             member=self.member,
@@ -141,11 +141,11 @@ class Visitor:
             **values,
         )
         if problem is not None:
-            answer.status = problem.status
-        return answer
+            response.status = problem.status
+        return response
 
     def _explained(self, problem: Problem) -> ProblemBody:
-        """A problem in words for people: what is wrong in a form stands at its fields."""
+        """Localize a problem. Validation errors get a generic text, as details appear at the fields."""
         body = problem.body(self.language, self.call.trace_id)
         if problem.code == "invalid_body":
             body.title, body.detail = self.text["faulty"]["title"], self.text["faulty"]["text"]
@@ -160,25 +160,26 @@ class Visitor:
         return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], HTML)
 
     async def form(self, max_bytes: int = 0) -> Fields:
-        """The fields of a submitted form of ours. `lang` is the page's language, which numbers are read by.
-        `max_bytes` is its size, if that can be more than that of other requests.
+        """Parse the submitted form, adding the page's language as `lang` for parsing numbers.
 
-        Raises `Problem` forbidden for another site's.
+        `max_bytes` raises the default size limit. Raises `Problem` form_expired if the CSRF check fails.
         """
         encoded_max_bytes = len("%C3") * self.console.settings.current.body_max_bytes
         fields = await form_of(self.call, max(max_bytes, encoded_max_bytes))
-        ours = self.call.headers.get(b"sec-fetch-site") == b"same-origin"  # maybe from an earlier session
-        if not ours and not self.visit.sent_by_us(fields.get("csrf", "")):
+        is_same_origin = (
+            self.call.headers.get(b"sec-fetch-site") == b"same-origin"
+        )  # maybe from an earlier session
+        if not is_same_origin and not self.visit.sent_by_us(fields.get("csrf", "")):
             raise Problem("form_expired")
         self._submitted_key = fields.get("key", "")
         return fields | {"lang": self.language}
 
     def faults(self, problem: Problem | None) -> dict[str, str]:
-        """What is wrong in a request body, by JSON pointer."""
+        """Return validation messages by JSON pointer."""
         return {} if problem is None else faults_of(problem, self.language)
 
     def field_faults(self, problem: Problem | None) -> dict[str, str]:
-        """The same by the last part of the pointer, for inputs that are named like the API's fields."""
+        """Return validation messages by the pointer's last segment, for inputs named like API fields."""
         return {pointer.rpartition("/")[2]: text for pointer, text in self.faults(problem).items()}
 
 
@@ -195,7 +196,7 @@ async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
 
 
 def faults_of(problem: Problem, language: str) -> dict[str, str]:
-    """What is wrong, by field."""
+    """Return localized validation messages by field."""
     return {fault.field: form_error(fault, language) for fault in problem.errors}
 
 
@@ -210,8 +211,10 @@ class _FormRefused(Exception):
 
 @contextmanager
 def on_problem(render: Callable[[*_Args, Problem], _Rendered], *args: *_Args) -> Iterator[None]:
-    """A `Problem` in this block ends the page's handler, and the response is `render(*args, problem)`: the
-    form again, with what was typed and what is wrong."""
+    """On a `Problem`, abort the handler and respond with `render(*args, problem)`.
+
+    Handlers use this to redisplay a form with its input and errors.
+    """
     try:
         yield
     except Problem as problem:
@@ -219,8 +222,10 @@ def on_problem(render: Callable[[*_Args, Problem], _Rendered], *args: *_Args) ->
 
 
 def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handler:
-    """Calls a handler with the signed-in member, if the page is open to them. Everybody else signs in first,
-    and then goes on here. With `form_max_bytes`, the handler also gets the submitted fields."""
+    """Wrap a handler so that it requires an authorized member, redirecting anonymous users to sign in.
+
+    With `form_max_bytes`, the handler also receives the submitted fields.
+    """
     console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # every class of pages has it
 
     @wraps(method)
@@ -301,7 +306,7 @@ class ConsolePages:
         jobs: JobRunner,
         has_rules: Callable[[str, int], Awaitable[bool]],
     ) -> None:
-        """`has_rules`: whether the event with this id is decided by this rules version or a later one."""
+        """Create the renderer. `has_rules(event_id, version)` checks for at least that rules version."""
         self.has_rules = has_rules
         self.settings = settings
         self.clock = clock
@@ -321,7 +326,7 @@ class ConsolePages:
         return self._files.environment
 
     def file(self, name: str) -> HttpResponse:
-        """A static file, for an address of its own."""
+        """Serve a static file outside the assets path."""
         return self._files.file(name)
 
     @open_page("GET", "/assets/{name}", "asset", Audience.EVERYBODY)
@@ -330,10 +335,13 @@ class ConsolePages:
         return self._files.asset(request)
 
     async def begin_session(self, request: HttpRequest, member: Member) -> HttpResponse:
-        """Sign a member in on this browser, and lead to the events."""
+        """Sign a member in, and redirect to the page they requested or to the event list."""
         secret = await self.sign_ins.begin(member, request.headers.get(b"user-agent", b"").decode("latin-1"))
-        cookie, wanted = self.cookie(COOKIE, secret, SESSION_S), unquote(cookies_of(request).get(_WANTED, ""))
-        location = wanted if _OWN_PAGE.fullmatch(wanted) else "/console"
+        cookie, return_to = (
+            self.cookie(COOKIE, secret, SESSION_S),
+            unquote(cookies_of(request).get(_WANTED, "")),
+        )
+        location = return_to if _OWN_PAGE.fullmatch(return_to) else "/console"
         headers = [cookie, self.cookie(_WANTED, "", 0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
@@ -342,16 +350,16 @@ class ConsolePages:
         signing in, so that nobody loses what they typed."""
         if request.scope["method"] == "POST":
             try:
-                sent = await form_of(request, self.settings.current.body_max_bytes)
+                submitted = await form_of(request, self.settings.current.body_max_bytes)
             except Problem:  # a file
-                sent = {}
-            if sent and request.headers.get(b"sec-fetch-site") == b"same-origin":
-                shown = [(name, value) for name, value in sent.items() if name != "csrf"]
-                answer = self.render(request, "signed_out.html", action=_address(request), sent=shown)
-                answer.status = 403
-                return answer
-        wanted = _address(request) if request.scope["method"] == "GET" else ""
-        cookie = self.cookie(_WANTED, quote(wanted), limits.SIGN_IN_LINK_S if wanted else 0)
+                submitted = {}
+            if submitted and request.headers.get(b"sec-fetch-site") == b"same-origin":
+                kept_fields = [(name, value) for name, value in submitted.items() if name != "csrf"]
+                response = self.render(request, "signed_out.html", action=_address(request), sent=kept_fields)
+                response.status = 403
+                return response
+        return_to = _address(request) if request.scope["method"] == "GET" else ""
+        cookie = self.cookie(_WANTED, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
     async def is_upgraded(self, event_id: str) -> bool:
@@ -367,7 +375,7 @@ class ConsolePages:
         """Render a page in the member's language."""
         language = self.language(request)
         words = texts(language, "console")
-        given = lenient_query(request.scope)
+        query = lenient_query(request.scope)
         html = self._files.render(
             template,
             language,
@@ -378,8 +386,8 @@ class ConsolePages:
                 "colon": texts(language, "formats")["colon"],
                 "language_names": language_names(),
                 "is_model_translated": is_model_translated,
-                "query": given,
-                "done": _confirmation(words, given.get("done", ""), request.mail_state),
+                "query": query,
+                "done": _confirmation(words, query.get("done", ""), request.mail_state),
                 "path": request.scope["path"],
                 "percent": lambda share: format_percent(round(share * 100), language),
                 "words": lambda text: _in_language(text, language),
@@ -403,23 +411,23 @@ class ConsolePages:
 
     def language(self, request: HttpRequest) -> str:
         """The member's language: from the URL or the browser."""
-        asked = lenient_query(request.scope).get("lang", "")
+        requested = lenient_query(request.scope).get("lang", "")
         return language_of(
-            asked,
+            requested,
             *parse_accept_language(request.headers.get(b"accept-language", b"")),
             among=CONSOLE_LANGUAGES,
         )
 
 
 def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) -> str:
-    """The text that confirms a form. No mail is on its way while mail does not work."""
+    """Return a form's success message, or a warning if its mail cannot be sent."""
     if name in _MAILED and mail_state is not MailState.WORKING:
         return str(words["mail"]["not_sent"][mail_state.value])
     return str(words["done"].get(name, ""))
 
 
 def _promise(words: Mapping[str, Any], mail_state: MailState, text: str) -> str:
-    """A sentence that announces a mail; while mail does not work, what happens instead."""
+    """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
     return text if mail_state is MailState.WORKING else str(words["mail"]["instead"][mail_state.value])
 
 

@@ -1,4 +1,4 @@
-"""Where the sale of an event stands: its state, and the places that are taken."""
+"""Computes an event's sale state and occupancy."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ class Sale(NamedTuple):
 
 
 class Room(NamedTuple):
-    """The places of an event that are taken, of all that it has."""
+    """The number of seats taken, and the event's capacity."""
 
     taken: int
     capacity: int
 
 
 def sale_of(event: EventOut, now_ms: int) -> Sale:
-    """Where the sale of an event stands now."""
+    """Return the state of the event's sale at `now_ms`."""
     if event.status != "open":
         return Sale(event.status)
     windows, tickets = _periods(event.windows), _periods(_tickets(event))
@@ -39,8 +39,7 @@ def sale_of(event: EventOut, now_ms: int) -> Sale:
 
 
 def room_of(event: EventOut, seats: Seats) -> Room:
-    """The places for tickets. Pools that limit only some of the tickets of another one are not counted again,
-    nor are those of extras."""
+    """Return the event's occupancy, ignoring add-on pools and pools that are subsets of another."""
     keys = set(counted_pools(ticket.pools for ticket in _tickets(event)))
     pools = [pool for pool in seats.pools if pool.key in keys]
     return Room(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
@@ -51,7 +50,7 @@ def _tickets(event: EventOut) -> list[CategoryOut]:
 
 
 def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:
-    """From when to when, in milliseconds."""
+    """Return the (opening, closing) times in milliseconds."""
     return [(_ms(span.opens_at, 0), _ms(span.closes_at, float("inf"))) for span in spans]
 
 

@@ -1,4 +1,7 @@
-"""The names of reserved seats, the seats that staff can give to a guest, and the plans of other events."""
+"""Reserved seating helpers: seat labels, free seats and reusable seating plans.
+
+The API calls a seat a `spot`.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ def spot_names(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[
 
 
 async def taken_spots(visitor: Visitor, event: EventOut) -> set[str]:
-    """Includes companion seats. Those of a series belong to its dates."""
+    """Return the keys of taken seats and their companion seats; empty for a whole series."""
     if not event.hall or event.id.startswith(SERIES):
         return set()
     plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
@@ -33,7 +36,7 @@ async def taken_spots(visitor: Visitor, event: EventOut) -> set[str]:
 
 
 async def spot_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
-    """By price area, the keys and names of the free seats."""
+    """Return the keys and labels of the free seats, by price area."""
     options: dict[str, list[tuple[str, str]]] = {}
     taken = await taken_spots(visitor, event)
     for key, seat in parse_hall(event.hall).spots.items() if event.hall else ():

@@ -1,7 +1,7 @@
-"""Signs members in: by links that work once, and sessions in a cookie.
+"""Member sign-in with single-use links and cookie sessions.
 
-A link only shows a page; signing in needs its button, because mail scanners open links. Secrets are stored as
-hashes. Forms carry a token that only this browser's session has, against requests from other sites.
+Opening a link only shows a button, because mail scanners follow links. Secrets are stored as hashes. Forms
+carry a CSRF token derived from the session.
 """
 
 from __future__ import annotations
@@ -43,9 +43,9 @@ _TOKEN_BYTES: Final = 32
 _AGENT_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
 _MAILBOX: Final = "mailbox "
-"""Begins the member of links that were mailed."""
+"""Prefix of `SignIn.member` for links that were sent by mail."""
 _BY: Final = " by "
-"""Precedes the member who made a link for another, in the member of such a link."""
+"""Separates the member from the link's creator in `SignIn.member`."""
 
 
 class Notifications(msgspec.Struct, forbid_unknown_fields=True):
@@ -83,12 +83,11 @@ class Visit:
         return hashlib.blake2b(self.token.encode(), digest_size=16, person=b"veltrix-csrf").hexdigest()
 
     def sent_by_us(self, value: str) -> bool:
-        """Whether a form was made for this session."""
         return hmac.compare_digest(value.encode(), self.csrf.encode())
 
 
 class SignIns:
-    """Makes and checks links and sessions."""
+    """Creates and validates sign-in links and sessions."""
 
     def __init__(
         self,
@@ -98,8 +97,11 @@ class SignIns:
         entropy: Entropy,
         series_reader: SeriesReader | None,
     ) -> None:
-        """A member who may work on a series may work on all its events, which `series_reader` finds. Tools
-        that only make sign-in links need none."""
+        """Create the service.
+
+        `series_reader` expands access to a series into access to its events; tools that only create links can
+        omit it.
+        """
         self.members = members
         self._clock = clock
         self._entropy = entropy
@@ -117,24 +119,26 @@ class SignIns:
     def with_profile(self, member: Member, profile: Profile) -> Member:
         """The member with this name and address."""
         nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
-        sealed = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
-        return replace(member, address=self.address(profile.email), sealed=sealed)
+        encrypted = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
+        return replace(member, address=self.address(profile.email), sealed=encrypted)
 
     def profile(self, member: Member) -> Profile:
         """A member's name and address; empty if they cannot be read."""
         if not member.sealed:
             return Profile()
         try:
-            opened = decrypt_secret(member.sealed, self._key, member.organizer, member.id)
+            decrypted = decrypt_secret(member.sealed, self._key, member.organizer, member.id)
         except DecryptionError:
             return Profile()
-        return msgspec.json.decode(opened, type=Profile)
+        return msgspec.json.decode(decrypted, type=Profile)
 
     def notifications(self, member: Member) -> Notifications:
         return self.profile(member).notifications or Notifications(member.role is Role.OWNER, summary=False)
 
-    def with_notifications(self, member: Member, wanted: Notifications) -> Member:
-        return self.with_profile(member, msgspec.structs.replace(self.profile(member), notifications=wanted))
+    def with_notifications(self, member: Member, preferences: Notifications) -> Member:
+        return self.with_profile(
+            member, msgspec.structs.replace(self.profile(member), notifications=preferences)
+        )
 
     def address(self, email: str) -> str:
         """The keyed hash of an address; empty without one."""
@@ -142,62 +146,71 @@ class SignIns:
         return "" if canonical is None else self._addresses.of("", canonical)
 
     async def link(self, member: str, lasts_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
-        """The token of a new sign-in link. Without a member, whoever uses it becomes the first owner."""
+        """Create a sign-in link and return its token.
+
+        If `member` is empty, its user becomes the first owner.
+        """
         token = token or self._token()
         await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lasts_s * 1000))
         return token
 
     async def of_mailbox(self, email: str) -> list[Member]:
-        """The members whose mail goes exactly there, in all organizers.
+        """Return the members with this mailbox, across all organizers.
 
-        Different mailboxes may have the same hash of the address, which ignores more than letter case.
+        The address hash normalizes more than letter case, so different mailboxes can share a hash.
         """
-        found = await self.members.by_address(self.address(email)) if email else []
-        return [each for each in found if _mailbox(self.profile(each).email) == _mailbox(email)]
+        candidates = await self.members.by_address(self.address(email)) if email else []
+        return [member for member in candidates if _mailbox(self.profile(member).email) == _mailbox(email)]
 
     async def link_to(self, member: Member) -> str:
-        """The token of a link for all members with this member's mailbox. Only mail it there: it proves that
-        somebody has the mailbox."""
+        """Create a link for all members who share this member's mailbox, and return its token.
+
+        The link proves control of the mailbox, so it must be sent only there.
+        """
         return await self.link(_MAILBOX + member.id)
 
-    async def link_by(self, maker: str, member: Member, token: str) -> None:
-        """Store a link that somebody makes to hand it over. If a member made it, it ends when they are
-        no owner any more: they may have kept it."""
-        await self.link(member.id + (_BY + maker if maker.startswith(MEMBER_PREFIX) else ""), token=token)
+    async def link_by(self, creator: str, member: Member, token: str) -> None:
+        """Store a link that `creator` will pass on to `member`.
+
+        A link created by an owner expires when they lose that role, because they may have kept a copy.
+        """
+        await self.link(member.id + (_BY + creator if creator.startswith(MEMBER_PREFIX) else ""), token=token)
 
     async def of_link(self, link: SignIn) -> list[Member]:
         """The members that a link may sign in: several if it was mailed to somebody in several teams."""
-        name, _, maker = link.member.removeprefix(_MAILBOX).partition(_BY)
-        found = await self.members.member(name)
-        if found is None:
+        member_id, _, creator = link.member.removeprefix(_MAILBOX).partition(_BY)
+        member = await self.members.member(member_id)
+        if member is None:
             return []
-        if maker:
-            owner = await self.members.member(maker)
-            if owner is None or owner.role is not Role.OWNER or owner.organizer != found.organizer:
+        if creator:
+            owner = await self.members.member(creator)
+            if owner is None or owner.role is not Role.OWNER or owner.organizer != member.organizer:
                 return []
         return (
-            await self.of_mailbox(self.profile(found).email) if link.member.startswith(_MAILBOX) else [found]
+            await self.of_mailbox(self.profile(member).email)
+            if link.member.startswith(_MAILBOX)
+            else [member]
         )
 
     async def waiting(self, token: str) -> SignIn | None:
-        """The link of a token that can still be used."""
+        """Return the sign-in link for a token, or None if it is unknown or no longer valid."""
         link = await self.members.sign_in(_hash(token)) if _TOKEN.fullmatch(token) else None
         if link is None or link.expires_ms <= self._clock.now_ms():
             return None
-        useless = not await self.of_link(link) if link.member else await self.members.has_any()
-        return None if useless else link
+        is_obsolete = not await self.of_link(link) if link.member else await self.members.has_any()
+        return None if is_obsolete else link
 
     async def use(self, token: str) -> bool:
-        """Use a link up. Of several callers, one gets True."""
+        """Consume a link. Only one of several concurrent callers gets True."""
         return await self.members.use_sign_in(_hash(token))
 
     async def begin(self, member: Member, agent: str) -> str:
-        """Begin a session; returns its secret for the cookie. Ends those that expired or are too many."""
+        """Start a session and return its cookie secret. Expired and excess sessions are ended."""
         token, now_ms = self._token(), self._clock.now_ms()
-        kept = await self.members.sessions(member.id)
-        for number, each in enumerate(kept, 1):
-            if each.seen_ms + _SESSION_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
-                await self.members.end_session(each.token)
+        sessions = await self.members.sessions(member.id)
+        for number, session in enumerate(sessions, 1):
+            if session.seen_ms + _SESSION_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
+                await self.members.end_session(session.token)
         await self.members.add_session(Session(_hash(token), member.id, now_ms, now_ms, agent[:_AGENT_CHARS]))
         return token
 
@@ -208,30 +221,35 @@ class SignIns:
         return None if member is None else Visit(member, token)
 
     async def member_in(self, session: str, *, used: bool = False) -> Member | None:
-        """The member of a session, by its token as it is stored; None after its end. `used`: a request uses
-        it now, so it lasts longer."""
-        found, now_ms = await self.members.session(session), self._clock.now_ms()
-        if found is None or found.seen_ms + _SESSION_MS <= now_ms:
+        """Return the member of the session with this token hash, or None if the session has ended.
+
+        If `used` is true, the session's lifetime is extended.
+        """
+        stored, now_ms = await self.members.session(session), self._clock.now_ms()
+        if stored is None or stored.seen_ms + _SESSION_MS <= now_ms:
             return None
-        member = await self.members.member(found.member)
-        if used and member is not None and found.seen_ms + _SEEN_EVERY_MS <= now_ms:
+        member = await self.members.member(stored.member)
+        if used and member is not None and stored.seen_ms + _SEEN_EVERY_MS <= now_ms:
             await self.members.seen(session, now_ms)
         return None if member is None else await self.with_dates(member)
 
     async def with_dates(self, member: Member) -> Member:
-        """The member with all dates of their series, also new ones."""
-        series = {each for each in member.events if each.startswith(SERIES)}
+        """Return the member with access to every current occurrence of their series."""
+        series = {event_id for event_id in member.events if event_id.startswith(SERIES)}
         if not series or self._series_reader is None:
             return member
-        dates = await self._series_reader.series_ids_by_event(member.organizer)
-        theirs = [event for event, of in dates.items() if of in series]
-        return replace(member, events=tuple(dict.fromkeys((*member.events, *theirs))))
+        series_by_event = await self._series_reader.series_ids_by_event(member.organizer)
+        occurrences = [event for event, series_id in series_by_event.items() if series_id in series]
+        return replace(member, events=tuple(dict.fromkeys((*member.events, *occurrences))))
 
     async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:
-        """Give those who have a series its events instead. Nobody is left with none, which would mean all."""
+        """Replace members' access to a series with access to its events.
+
+        Nothing changes if `events` is empty, because an empty list would grant access to all events.
+        """
         for member in await self.members.members(organizer):
             if series in member.events and events:
-                others = (each for each in member.events if each != series)
+                others = (event_id for event_id in member.events if event_id != series)
                 await self.members.save(replace(member, events=tuple(dict.fromkeys((*others, *events)))))
 
     async def end(self, visit: Visit) -> None:
@@ -241,14 +259,14 @@ class SignIns:
     async def sessions(self, member: str) -> list[Session]:
         """A member's sessions that still work, the last used first."""
         now_ms = self._clock.now_ms()
-        found = await self.members.sessions(member)
-        return [each for each in found if each.seen_ms + _SESSION_MS > now_ms]
+        sessions = await self.members.sessions(member)
+        return [session for session in sessions if session.seen_ms + _SESSION_MS > now_ms]
 
     async def end_others(self, visit: Visit, only: str = "") -> None:
         """End the member's other sessions, or only the one with this token (a hash)."""
-        for each in await self.members.sessions(visit.member.id):
-            if each.token != visit.session and only in ("", each.token):
-                await self.members.end_session(each.token)
+        for session in await self.members.sessions(visit.member.id):
+            if session.token != visit.session and only in ("", session.token):
+                await self.members.end_session(session.token)
 
     def _token(self) -> str:
         return base64.urlsafe_b64encode(self._entropy.token(_TOKEN_BYTES)).decode().rstrip("=")
@@ -256,8 +274,8 @@ class SignIns:
 
 def _mailbox(email: str) -> str:
     """An address as mail servers compare it: most ignore the case of Latin letters, and nothing else."""
-    found = mailable_email(email) or ""
-    return found.lower() if found.isascii() else found
+    address = mailable_email(email) or ""
+    return address.lower() if address.isascii() else address
 
 
 def _hash(token: str) -> str:

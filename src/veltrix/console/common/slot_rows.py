@@ -1,4 +1,4 @@
-"""An event's time slots as pages read them."""
+"""Reads an event's time slots from the API. A slot row is the consecutive slots of one programme item."""
 
 from __future__ import annotations
 

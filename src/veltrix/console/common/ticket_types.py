@@ -1,7 +1,7 @@
-"""The tickets and extras of an event as organizers see them.
+"""Groups the API's `categories` into the ticket types and extras (add-ons) that organizers see.
 
-The API has a category for each price, and the next one comes `after` it. Organizers see one ticket whose
-price changes.
+The API has one category per price step, chained by `after`. Organizers see a single ticket type whose price
+changes. A pool is a capacity limit shared by one or more categories.
 """
 
 from __future__ import annotations
@@ -24,8 +24,11 @@ Code = AccessCodeOut | CodeBatchOut
 
 
 class SteppedTicketType(NamedTuple):
-    """A ticket or an extra. `steps` are the categories with its first prices, `last` is the one with the last
-    price, and `pool` limits only this ticket; empty without a limit."""
+    """A ticket type or extra with its price steps.
+
+    `steps` are the earlier prices and `last` is the final one. `pool` is the key of the pool that limits only
+    this ticket type, or empty.
+    """
 
     steps: tuple[CategoryOut, ...]
     last: CategoryOut
@@ -37,7 +40,7 @@ class SteppedTicketType(NamedTuple):
 
     @property
     def categories(self) -> tuple[CategoryOut, ...]:
-        """In the order in which they are sold."""
+        """All price steps, in order of sale."""
         return (*self.steps, self.last)
 
     @property
@@ -50,7 +53,7 @@ class SteppedTicketType(NamedTuple):
 
     @property
     def seat_count(self) -> int:
-        """Pools and totals count seats, but organizers count a group ticket once."""
+        """The number of seats that one ticket takes: more than one for a group ticket."""
         return self.last.admits or 1
 
     @property
@@ -83,8 +86,10 @@ def _types(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous)
-            own = (pool for pool in last.pools if uses[pool] == len(steps) + 1 and pool not in shared)
-            types.append(SteppedTicketType(steps, last, next(own, "")))
+            exclusive_pools = (
+                pool for pool in last.pools if uses[pool] == len(steps) + 1 and pool not in shared
+            )
+            types.append(SteppedTicketType(steps, last, next(exclusive_pools, "")))
     return types
 
 
@@ -120,14 +125,17 @@ def price_areas(event: EventOut) -> Mapping[str, int]:
 
 
 def area_names(event: EventOut, words: Mapping[str, str]) -> dict[str, str]:
-    """Pools have only keys, made from a ticket's title. `words` names those that nobody chose."""
+    """Return display names for the price areas.
+
+    Pools have only keys, derived from ticket titles. `words` supplies the names of default pools.
+    """
     titles = (title for ticket_type in event.categories for title in ticket_type.title.values.values())
     names = {**{short_name(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
     return {pool: names.get(pool, pool.replace("-", " ").title()) for pool in price_areas(event)}
 
 
 def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
-    """Empty for a ticket without a reserved seat."""
+    """Return the ticket type's price area; empty if it has no reserved seating."""
     return next((pool for pool in price_areas(event) if pool in ticket.last.pools), "")
 
 
@@ -137,7 +145,7 @@ def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
 
 
 def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:
-    """How many there are of a ticket or extra; 0 if it only shares all seats with other `listed` tickets."""
+    """Return the ticket type's capacity, or 0 if its only limit is shared with other `listed` types."""
     capacities = {pool.key: pool.capacity for pool in event.pools}
     limit = min((capacities[pool] for pool in ticket.last.pools), default=0)
     shared = seats_pool(event, ticket)
@@ -146,7 +154,7 @@ def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[Step
 
 
 def step_pool(step: CategoryOut, last: CategoryOut) -> str:
-    """The pool that says how many are sold at an earlier price; empty if only a date does."""
+    """Return the pool that limits the quantity of a price step; empty if the step ends only by date."""
     return next((pool for pool in step.pools if pool not in last.pools), "")
 
 
@@ -160,7 +168,7 @@ def key_of(code: Code) -> str:
 
 
 def closed_to_public(event: EventOut) -> set[str]:
-    """The categories that people get only with a code."""
+    """Return the keys of the ticket types that require an access code."""
     if event.needs_access_code:
         return {ticket_type.key for ticket_type in event.categories}
     locks = (code for codes in codes_of(event).values() for code in codes if code.locks)
@@ -169,7 +177,7 @@ def closed_to_public(event: EventOut) -> set[str]:
 
 
 def is_over(closes_at: object, now_ms: int) -> bool:
-    """Whether a sale has ended. A time that cannot be read is the API's to refuse."""
+    """Whether a sale has ended. Invalid times are left for the API to reject."""
     try:
         return isinstance(closes_at, str) and datetime.fromisoformat(closes_at).timestamp() * 1000 <= now_ms
     except ValueError:
@@ -189,5 +197,9 @@ def _is_step_of(step: CategoryOut, last: CategoryOut, uses: Counter[str]) -> boo
     """Whether a category is only an earlier price of another one, and not a ticket of its own."""
     if step.minimum_minor is not None or _shared_by_steps(step) != _shared_by_steps(last):
         return False
-    own = [pool for pool in step.pools if pool not in last.pools]
-    return set(last.pools) <= set(step.pools) and len(own) <= 1 and all(uses[pool] == 1 for pool in own)
+    exclusive_pools = [pool for pool in step.pools if pool not in last.pools]
+    return (
+        set(last.pools) <= set(step.pools)
+        and len(exclusive_pools) <= 1
+        and all(uses[pool] == 1 for pool in exclusive_pools)
+    )

@@ -47,15 +47,15 @@ async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:
     """The id of an uploaded `logo` or `picture`. Raises `Problem` with the field of that name."""
     headers = {"content-type": "application/octet-stream"}
     try:
-        answer = await visitor.api.send("POST", "/v1/images", content, query={"use": use}, headers=headers)
+        response = await visitor.api.send("POST", "/v1/images", content, query={"use": use}, headers=headers)
     except Problem as problem:
         raise about_field(problem, use) from None
-    assert isinstance(answer, HttpResponse), "this operation answers at once"
-    location = dict(answer.headers)[b"location"].decode("ascii")
+    assert isinstance(response, HttpResponse), "this operation does not stream"
+    location = dict(response.headers)[b"location"].decode("ascii")
     return location.rpartition("/")[2]
 
 
 def about_field(problem: Problem, name: str) -> Problem:
-    """The problem of a file, to be shown at the form's field of this name."""
+    """Attach all errors of an upload problem to the form field `name`."""
     problem.errors = [fault._replace(field=f"/{name}") for fault in problem.errors]
     return problem

@@ -1,7 +1,7 @@
-"""Lets the pages for an event's tickets and settings work on a whole series.
+"""Lets an event's ticket and settings pages edit a whole series.
 
-Their address then has the series' id in place of an event's. They show the next regular occurrence, and what
-they save applies to it, to all later ones, and to new ones.
+The URL then contains the series id in place of an event id. The pages show the next regular occurrence (the
+model), and changes apply to it and to all later occurrences.
 """
 
 from __future__ import annotations
@@ -42,8 +42,11 @@ _EDITABLE: Final = ("draft", "open", "closed")
 
 @dataclass(frozen=True, slots=True)
 class WholeSeries:
-    """A series with its first `upcoming` occurrences. `model` stands for them all; None if there are none.
-    `now` is the local time. `is_updating`: a job is still creating or changing occurrences."""
+    """A series with its first `upcoming` occurrences.
+
+    `model` is the occurrence that represents them, if any, and `now` is the local time. `is_updating` is true
+    while a job creates or changes occurrences.
+    """
 
     series: SeriesOut
     upcoming: Sequence[SeriesDateOut]
@@ -65,14 +68,17 @@ class WholeSeries:
         return next((date.event for date in self.upcoming if date.event and date.status in _EDITABLE), "")
 
     def describe(self, language: str) -> str:
-        """The recurrence in words, as it is since occurrences were moved."""
+        """Describe the recurrence, taking moved occurrences into account."""
         moves = ((date.planned_at, date.starts_at) for date in self.upcoming)
         return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
 
 
 async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) -> WholeSeries:
-    """`source` is the event of a running update. It has what was saved, and only seems to be edited on its
-    own. Raises `Problem` unknown_series."""
+    """Load a series and choose its model. Raises `Problem` unknown_series.
+
+    `source` is the event from which a running update copies. It already has the new settings, so it does not
+    count as individually edited.
+    """
     series = await api.read(SeriesOut, f"/v1/series/{series_id}")
     now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
@@ -90,7 +96,7 @@ def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool
 
 
 class SeriesAsEventApi(MemberApi):
-    """The API, in which `/v1/events/{id of the series}` exists."""
+    """An API client that presents a series as an event at `/v1/events/{series id}`."""
 
     def __init__(
         self,
@@ -145,15 +151,16 @@ class SeriesAsEventApi(MemberApi):
         return await super().send(method, path, body, key=key, query=query, headers=headers)
 
     async def _change_all(self, patch: dict[str, Any], key: str, version: str | None) -> None:
-        """Occurrences that were edited individually get the change too, unless they differ in its fields."""
+        """Patch all occurrences, except those in which the patched fields were edited individually."""
         if version not in (None, f'"{(await self.read(EventOut, self._alias)).version}"'):
             raise Problem("precondition_failed")
         body = {"event": self._model.id, "patch": patch, "merge": True}
         await self.post(f"{self._whole.api_path}/changes", body, key=key)
 
     async def _totals(self) -> dict[str, Any]:
-        """The registrations of all upcoming occurrences, which a change concerns; and of each category the
-        tickets of its fullest occurrence, which limit the change."""
+        """Sum the registrations of all upcoming occurrences, and take each ticket type's totals from its
+        fullest occurrence, which limits changes to it.
+        """
         registrations, tickets = Counter[str](), list[TicketTotals]()
         for date in self._whole.upcoming:
             if date.status in _EDITABLE and (date.taken or date.waiting):
@@ -165,7 +172,7 @@ class SeriesAsEventApi(MemberApi):
         return {"registrations": dict(registrations), "tickets": msgspec.to_builtins([*fullest.values()])}
 
     async def _share_branding(self) -> None:
-        """Make the branding that the API has just validated and saved for the model that of the series."""
+        """Move the branding that was just saved for the model to the series."""
         organizer, series_id = self._model.organizer, self._whole.series.id
         await self._brandings.save(
             organizer, series_id, await self._brandings.stored(organizer, self._model.id)

@@ -1,7 +1,7 @@
-"""Turns the forms for appointments, performances, tours and courses into ordinary settings.
+"""Converts the forms for appointments, performances, tours and courses into ordinary event settings.
 
-An event's kind is not stored. Each function adds to the request body that the fields of all kinds give, and
-raises `Problem` for a field that it cannot read.
+An event's kind is not stored. The function for each kind extends the common request body, and raises
+`Problem` for invalid fields.
 """
 
 from __future__ import annotations
@@ -41,8 +41,11 @@ _Body = dict[str, Any]
 
 
 class Blueprint(NamedTuple):
-    """The request bodies for a new event, and for its series if it has several dates. `summary` tells the
-    organizer what the numbers add up to. `needs_days`: the days of a course are chosen in the next step."""
+    """The request bodies for a new event and, if it repeats, its series.
+
+    `summary` shows the organizer the resulting totals. `needs_days` is true if the days of a course are
+    chosen in the next step.
+    """
 
     event: _Body
     summary: str = ""
@@ -58,8 +61,8 @@ class KindForm(Row):
         self.fields = fields
         self.halls = halls
 
-    def count(self, name: str, most: int) -> int:
-        return count_up_to(name, self.text(name), most)
+    def count(self, name: str, maximum: int) -> int:
+        return count_up_to(name, self.text(name), maximum)
 
     @property
     def length(self) -> timedelta:
@@ -94,7 +97,7 @@ def date_fields(fields: Fields) -> list[str]:
 
 
 def _appointments(form: KindForm, event: _Body) -> Blueprint:
-    """Without hosts, each ticket is for one time. With hosts, a ticket books one time with each of them."""
+    """Set up appointments: one time slot per ticket or, if there are hosts, one slot with each host."""
     opens, closes = (_clock(name, form.text(name)) for name in ("time", "until"))
     period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
     minutes, places = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
@@ -155,24 +158,24 @@ def _performances(form: KindForm, event: _Body) -> Blueprint:
 
 def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
     """A pool and these ticket types for each price area. If there are several areas, the titles name them."""
-    categories = []
+    ticket_types = []
     for number, area in enumerate(areas, 1):
         for ticket in tickets:
-            category = ticket | {"pools": [area]}
+            ticket_type = ticket | {"pools": [area]}
             if len(areas) > 1:
                 name, titles = area.replace("-", " ").title(), ticket["title"]["values"]
                 values = {language: f"{name} · {title}" for language, title in titles.items()}
-                category |= {
+                ticket_type |= {
                     "key": f"{ticket['key']}-{number}",
                     "title": ticket["title"] | {"values": values},
                 }
-            categories.append(category)
+            ticket_types.append(ticket_type)
     pools = [{"key": area, "capacity": seats} for area, seats in areas.items()]
-    return {"pools": pools, "categories": categories}
+    return {"pools": pools, "categories": ticket_types}
 
 
 def _tours(form: KindForm, event: _Body) -> Blueprint:
-    """A series without an end. Several times on a day are the entry times of one date."""
+    """Set up tours as an open-ended series. Several times on a day become entry times of one occurrence."""
     weekdays = [code for number, code in enumerate(DAYS, 1) if form.text(f"weekday.{number}")]
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
@@ -191,7 +194,7 @@ def _tours(form: KindForm, event: _Body) -> Blueprint:
 
 
 def _course(form: KindForm, event: _Body) -> Blueprint:
-    """The times of the start and the end are the hours of each day."""
+    """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):
         event |= _for_children(form, event["languages"])
     start, rule = form.local_time("begins"), _COURSE_RULES.get(form.text("meets"))
@@ -242,7 +245,7 @@ def _entry_item(event: _Body, start: time, **row: object) -> _Body:
 
 
 class EventKind(NamedTuple):
-    """`initial` are the values with which the kind's form begins."""
+    """A kind of event: its icon, initial form values and the function that completes its blueprint."""
 
     icon: str
     initial: Fields

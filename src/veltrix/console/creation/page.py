@@ -74,11 +74,11 @@ class NewEventPages:
 
     @console_page("GET", "/events/new", "newEvent", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
-        """The form for a new event, or one that somebody has begun to fill in."""
+        """Show the form for a new event, either empty or restored from a saved draft."""
         draft = visitor.query.get("draft", "")
         if re.fullmatch(_DRAFT, draft):
-            kept = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
-            return await self._form(visitor, kept | {"draft": draft})
+            draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
+            return await self._form(visitor, draft_fields | {"draft": draft})
         chosen = {"kind": visitor.query.get("kind", FREE)}
         return await self._form(
             visitor, await _usual(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
@@ -86,7 +86,7 @@ class NewEventPages:
 
     @console_form("/drafts", "saveDraft", Scope.WRITE)
     async def keep(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the form while one types, or delete what was saved."""
+        """Autosave the form, or discard the saved draft."""
         draft = fields.get("draft", "")
         if not re.fullmatch(_DRAFT, draft):
             raise Problem("not_found")
@@ -98,7 +98,7 @@ class NewEventPages:
 
     @console_form("/events/new/preview", "newEventPreview", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """The event's page as it would be; nothing while something typed cannot be read."""
+        """Preview the event page; respond with 204 while the input is invalid."""
         return await self._drawn(visitor, fields) or HttpResponse(204)
 
     @console_form("/events/new", "createEvent", Scope.WRITE)
@@ -126,18 +126,18 @@ class NewEventPages:
         return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
 
     async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
-        """The event's page. What is not typed yet has an example."""
+        """Render the event page with examples for empty fields; None if the input is invalid."""
         now = self._now()
         examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
         examples["begins"] = f"{now + _SOON:%Y-%m-%dT19:00}"
-        given = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
+        filled = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
         try:
-            body = msgspec.json.encode(event_of(examples | given, now))
-            answer = await visitor.api.send("POST", "/v1/preview", body)
-        except (Problem, TypeError):  # an amount that cannot be read is no JSON
+            body = msgspec.json.encode(event_of(examples | filled, now))
+            response = await visitor.api.send("POST", "/v1/preview", body)
+        except (Problem, TypeError):  # an unparsable amount cannot be encoded as JSON
             return None
-        assert isinstance(answer, HttpResponse), "a page does not stream"
-        return answer
+        assert isinstance(response, HttpResponse), "a page does not stream"
+        return response
 
     async def _form(
         self,
@@ -152,11 +152,11 @@ class NewEventPages:
         kind, halls = _kind_of(fields), await _halls(visitor, fields)
         if kind == ONE_EVENT and fields.get("kind") not in OFFERED:
             fields["kind"] = "other" if fields.get("price") else FREE
-        typed = fields | {"lang": visitor.language}
+        submitted = fields | {"lang": visitor.language}
         try:
-            blueprint = _blueprint(typed, halls, self._now())
+            blueprint = _blueprint(submitted, halls, self._now())
         except Problem:  # the form is not complete yet
-            blueprint = Blueprint(event_of(typed | {"begins": ""}, self._now()))
+            blueprint = Blueprint(event_of(submitted | {"begins": ""}, self._now()))
         return visitor.page(
             "new_event.html",
             problem,
@@ -175,7 +175,7 @@ class NewEventPages:
 
 
 def _kind_of(fields: Fields) -> str:
-    """For one event, the field `kind` names a preset instead."""
+    """Return the kind of event. For a single event, the `kind` field holds a preset name instead."""
     return fields["kind"] if fields.get("kind") in EVENT_KINDS else ONE_EVENT
 
 
@@ -184,7 +184,7 @@ async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
 
 
 def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Blueprint:
-    """Raises `Problem`."""
+    """Build the request bodies from the form. Raises `Problem`."""
     kind, zone = _kind_of(fields), fields.get("time_zone", "")
     if kind != ONE_EVENT and not is_time_zone(zone):
         raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
@@ -210,7 +210,7 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
 
 
 class PreviewCard(NamedTuple):
-    """The preview beside the form. What cannot be read yet is left out."""
+    """The preview beside the form. Missing and invalid values are omitted."""
 
     cover: Markup
     title: str
@@ -252,7 +252,7 @@ def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCar
 
 
 def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
-    """Where all tickets stay unpaid until the event, one address and one network can order for a class."""
+    """Return limits on unpaid tickets that allow ordering for a class, if payment is only at the door."""
     seats = body["pools"][0]["capacity"]
     if [way for way in WAYS_TO_PAY if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
         return {}
@@ -264,8 +264,7 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
 
 
 async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
-    """Create an event with the console's defaults, and with days if it lasts several; without whatever the
-    pinned rules lack."""
+    """Create the event with the console's defaults, dropping those that the active rules version lacks."""
     key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
     if _kind_of(fields) == ONE_EVENT:
         newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
@@ -285,23 +284,23 @@ def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _with_ways_to_pay(fields: Fields) -> Fields:
-    """With a field for each chosen way to pay, as earlier forms have them."""
+    """Expand the `pay` field into one field per payment method, as older forms submit them."""
     return fields | {way: "1" for way in WAYS_TO_PAY if way in fields.get("pay", "").split()}
 
 
 def by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
-    """Faults by the fields of the form. The name of a fault that has no field is empty."""
-    own = {name: name for name in (*fields, "weekdays")}
-    field_of = own | {pointer: name for pointer, name in _FIELD_OF.items() if name in own}
+    """Map errors from JSON pointers to form fields. Errors without a field get the empty key."""
+    form_names = {name: name for name in (*fields, "weekdays")}
+    field_of = form_names | {pointer: name for pointer, name in _FIELD_OF.items() if name in form_names}
     if fields.get("reduced"):
         field_of["categories/1"] = "reduced"
-    placed = {}
+    by_name = {}
     for pointer, text in faults.items():
         name = pointer.strip("/")
         while name and name not in field_of:
             name = name.rpartition("/")[0]
-        placed[field_of.get(name, "")] = text
-    return placed
+        by_name[field_of.get(name, "")] = text
+    return by_name
 
 
 async def _usual(visitor: Visitor) -> Fields:
@@ -322,6 +321,6 @@ async def _usual(visitor: Visitor) -> Fields:
 
 async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:
     """Keep the fields of the form for later."""
-    kept = {name: text for name, text in fields.items() if text and name not in _NOT_KEPT}
-    body = {"title": fields.get("title", "").strip()[: limits.TEXT_MAX_CHARS], "fields": kept}
+    draft_fields = {name: text for name, text in fields.items() if text and name not in _NOT_KEPT}
+    body = {"title": fields.get("title", "").strip()[: limits.TEXT_MAX_CHARS], "fields": draft_fields}
     await visitor.api.put(f"/v1/drafts/{draft}", body)

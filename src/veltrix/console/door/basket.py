@@ -1,7 +1,7 @@
-"""Reads the box office's form: what is on offer, what is chosen, and what that costs.
+"""Parses the box office form into the tickets on offer, the selection and its price.
 
-A category has the fields `n.KEY` for its quantity and `slot.KEY` for its time slot. `wish.N` is the seat
-chosen for a ticket. `quoted` is the selection for which the page showed a total and the `spots`.
+Each ticket type has the fields `n.KEY` (quantity) and `slot.KEY` (time slot). `wish.N` is the seat chosen for
+ticket N, and `spots.N` the suggested one. `quoted` is the selection for which the page last showed a total.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from veltrix.schemas.group_tickets import with_whole_groups
 
 
 class Offer(NamedTuple):
-    """`free` includes the later price steps."""
+    """A ticket type on sale. `free` is the quantity available, including later price steps."""
 
     category: TicketType
     free: int
@@ -40,7 +40,10 @@ class Basket:
     def __init__(
         self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
     ) -> None:
-        """Offers what the link's lists admit. `list_key` narrows that to one list, if it admits a ticket."""
+        """Offer the ticket types that the device's check-in lists admit.
+
+        `list_key` narrows the offers to one list, provided that this list admits any ticket.
+        """
         spec, free = view.event.spec, {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
@@ -51,17 +54,21 @@ class Basket:
             ):
                 continue
             steps, slots = price_steps(spec, ticket_type.key), event_slots(spec, ticket_type.key)
-            left = max(
+            available = max(
                 min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
             )
-            coming = [
+            upcoming_slots = [
                 slot
                 for slot in slots
                 if now_ms < slot_offered_until_ms(slot, SalesChannel.BOX_OFFICE) and view.free_in(slot)
             ]
-            left = min(left, sum(map(view.free_in, coming))) if slots else left
+            available = min(available, sum(map(view.free_in, upcoming_slots))) if slots else available
             self.offers.append(
-                Offer(prorated(spec, ticket_type, now_ms), max(0, left) // ticket_type.seat_count, coming)
+                Offer(
+                    prorated(spec, ticket_type, now_ms),
+                    max(0, available) // ticket_type.seat_count,
+                    upcoming_slots,
+                )
             )
         self.offers = _admitted(spec, self.offers, rights)
         admitted = _admitted(spec, self.offers, DoorRights([list_key] if list_key else []))
@@ -92,17 +99,19 @@ class Basket:
         pools = [pool for _, pool in numbered]
         if not pools or any(occupancy.free_in(pool) < count for pool, count in Counter(pools).items()):
             return
-        wanted = self.order()
-        wishes = [wanted[ticket].spot for ticket, _ in numbered]
-        firsts = first_seats(self._spec, (wanted[ticket].category for ticket, _ in numbered))
-        for (ticket, _), key in zip(numbered, occupancy.choose(pools, wishes, firsts=firsts), strict=True):
+        requested = self.order()
+        requested_seats = [requested[ticket].spot for ticket, _ in numbered]
+        firsts = first_seats(self._spec, (requested[ticket].category for ticket, _ in numbered))
+        for (ticket, _), key in zip(
+            numbered, occupancy.choose(pools, requested_seats, firsts=firsts), strict=True
+        ):
             self.seats[ticket].spot = key
 
     def order(self) -> list[DoorSeatIn]:
-        """The tickets with the seats that the buyer was told, so that a repeated form is the same order."""
-        shown = self._fields if self.was_quoted else {}
+        """Return the tickets with their quoted seats, so that a resubmitted form yields the same order."""
+        quoted_fields = self._fields if self.was_quoted else {}
         return [
-            replace(ticket, spot=self._fields.get(f"wish.{index}") or shown.get(f"spots.{index}"))
+            replace(ticket, spot=self._fields.get(f"wish.{index}") or quoted_fields.get(f"spots.{index}"))
             for index, ticket in enumerate(self.seats)
         ]
 
@@ -119,7 +128,7 @@ class Basket:
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _seats(self) -> list[DoorSeatIn]:
-        """Add-ons are dealt to the tickets that allow them, and the rules refuse what does not fit."""
+        """Build the selected tickets and distribute add-ons among them. The rules validate the result."""
         tickets: list[DoorSeatIn] = []
         for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
             count, slot = self._count(ticket_type), self._fields.get(f"slot.{ticket_type.key}") or None
@@ -129,8 +138,8 @@ class Basket:
                 )
                 continue
             people = [ticket for ticket in tickets if not self._spec.is_donation(ticket.category)]
-            allowing = [ticket for ticket in people if ticket.category in ticket_type.addon_to] or people
-            for ticket in islice(cycle(sorted(allowing, key=lambda ticket: len(ticket.addons))), count):
+            eligible = [ticket for ticket in people if ticket.category in ticket_type.addon_to] or people
+            for ticket in islice(cycle(sorted(eligible, key=lambda ticket: len(ticket.addons))), count):
                 ticket.addons.append(DoorAddOnIn(ticket_type.key, slot))
         return tickets
 
@@ -144,16 +153,16 @@ def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Map
 def _admitted(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
     """The add-ons, and the tickets and entry times that the lists admit, alone or with an add-on."""
 
-    def admits(category: TicketType, slot: str | None) -> bool:
-        ticket = DoorSeatIn(category.key, slot)
+    def admits(ticket_type: TicketType, slot: str | None) -> bool:
+        ticket = DoorSeatIn(ticket_type.key, slot)
         addons = (
             DoorAddOnIn(offer.category.key, key)
             for offer in offers
-            if offer.category.adds_to(category.key)
+            if offer.category.adds_to(ticket_type.key)
             for key in (None, *(addon_slot.key for addon_slot in offer.slots))
         )
         return (
-            category.addon_to is not None
+            ticket_type.addon_to is not None
             or rights.admits(spec, [ticket])
             or any(rights.admits(spec, [ticket, addon]) for addon in addons)
         )

@@ -42,13 +42,13 @@ from veltrix.web.requests import Handler, HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _DOORS_OPEN_MS: Final = 3 * 3_600_000
-"""From so long before the start, a sale checks its tickets in by default."""
+"""Within this time before the start, tickets are checked in on sale by default."""
 _BANKNOTES: Final = (10, 20, 50, 100, 1000, 5000, 10000)
 _TOO_MANY_REQUESTS: Final = 429
 
 
 def _explain_missing_access(method: TypedHandler) -> Handler:
-    """The problem `unauthorized` asks for an API key, but a helper needs a link."""
+    """Wrap a handler to show the no-access page instead of `unauthorized`, which asks for an API key."""
     console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # it is a bound method
 
     @wraps(method)
@@ -97,21 +97,21 @@ class BoxOfficePages:
 
     @_page("POST", "", "sell")
     async def sell(self, request: HttpRequest) -> HttpResponse:
-        """`action` is a source of money, `unpaid` or `reserve`. Any other only shows the basket again."""
+        """Sell the basket if `action` is a payment source, `unpaid` or `reserve`; otherwise redisplay it."""
         helper, fields = await self._form(request)
         basket, action = await self._basket(request, helper, fields), fields.get("action")
         seat_map = await self._seat_map(helper, basket, fields)
-        again = partial(
+        redisplay = partial(
             self._render, request, helper, "box_office.html", fields, basket=basket, seat_map=seat_map
         )
         words, name = texts(helper.language, "console")["box_office"], fields.get("name", "").strip()
         is_paid = action in list(MoneySource)
         if not is_paid and action not in ("unpaid", "reserve"):
-            return await again()
+            return await redisplay()
         if not basket.seats:
-            return await again(faults={"seats": words["nothing_chosen"]})
+            return await redisplay(faults={"seats": words["nothing_chosen"]})
         if action == "reserve" and not name:
-            return await again(faults={"name": words["name_missing"]})
+            return await redisplay(faults={"name": words["name_missing"]})
         list_key = _list_key(request)
         body = {
             "scan_id": fields.get("key", ""),
@@ -125,7 +125,7 @@ class BoxOfficePages:
         try:
             sale = await helper.api.call(DoorSaleOut, "POST", _api(helper, "door-sales"), body)
         except Problem as problem:
-            return await again(problem)
+            return await redisplay(problem)
         return _redirect(_url(request, f"/sales/{sale.registration}"))
 
     @_page("POST", "/date", "changeDate")
@@ -167,7 +167,7 @@ class BoxOfficePages:
 
     @_page("POST", "/refund", "refund")
     async def refund(self, request: HttpRequest) -> HttpResponse:
-        """Names the amount first, and refunds it once that is confirmed."""
+        """Preview a ticket's refund, or make the refund once it is confirmed."""
         helper, fields = await self._form(request)
         render = partial(self._render, request, helper, "box_office_refund.html", fields)
         is_confirmed = fields.get("action") == "refund"
@@ -183,7 +183,7 @@ class BoxOfficePages:
 
     @_page("GET", "/summary", "summary")
     async def summary(self, request: HttpRequest) -> HttpResponse:
-        """One drawer has the money for all dates that the helper has sold."""
+        """Show the helper's takings for all occurrences together, since they share one cash drawer."""
         helper = await self._devices.required(request)
         summary = await _summary(helper)
         for date in await self._devices.dates(helper):
@@ -219,7 +219,7 @@ class BoxOfficePages:
         return basket
 
     async def _seat_map(self, helper: Helper, basket: Basket, fields: Fields) -> SeatMap | None:
-        """The map stays open until the cashier goes back to the tickets."""
+        """Return the seat map if the cashier has opened it and not yet gone back to the tickets."""
         event, tickets = helper.entry.event, basket.map_tickets(helper.language)
         hall = hall_of(event.spec)
         if not (hall and tickets and "map" in fields) or fields.get("action") == "back":
@@ -262,7 +262,7 @@ class BoxOfficePages:
         problem: Problem | None = None,
         **values: Any,
     ) -> HttpResponse:
-        """A form keeps its key while its outcome is unknown, so that sending it again counts once."""
+        """Render a box office page. The form keeps its idempotency key unless the request was refused."""
         spec = helper.entry.event.spec
         is_refused = problem is not None and problem.status < _TOO_MANY_REQUESTS
         faults = faults_of(problem, helper.language) if problem else {}

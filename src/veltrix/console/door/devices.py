@@ -1,4 +1,4 @@
-"""Recognizes helpers' phones, and calls the API as one of them."""
+"""Authenticates door devices (helpers' phones used for check-in), and calls the API on their behalf."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 CLOSED: Final = (b"x-door", b"closed")
-"""Tells the page that this device is no door any more, so that it deletes its list."""
+"""Response header telling the page that the device has lost access and must delete its ticket list."""
 
 
 @dataclass(frozen=True, slots=True)
 class Helper:
-    """A request of a helper's phone: the event, the device, the API as it may use it, and its language."""
+    """The context of an authenticated request from a door device."""
 
     entry: CachedEvent
     device: Record[DoorDevice]
@@ -36,7 +36,7 @@ class Helper:
 
     @property
     def csrf(self) -> str:
-        """The token that requests of the page carry, which other sites cannot know."""
+        """The CSRF token for this device's requests."""
         return hashlib.blake2b(self.secret.encode(), digest_size=16, person=b"veltrix-door").hexdigest()
 
     def may_use(self, key: str | None) -> bool:
@@ -45,7 +45,7 @@ class Helper:
 
 
 class Devices:
-    """Finds the device of a request by its cookie. A phone can be a door of several events."""
+    """Identifies door devices by cookie. A phone has one cookie for each event."""
 
     def __init__(self, console: ConsolePages, event_cache: EventCache, access: DoorAccess) -> None:
         self._event_cache = event_cache
@@ -56,7 +56,7 @@ class Devices:
         return Formatter(helper.language, self._console.clock.now_ms())
 
     async def helper(self, request: HttpRequest, event: str) -> Helper | None:
-        """The helper who sent a request; None if this browser is no door of the event."""
+        """Return the request's helper, or None if the browser is not a door device of the event."""
         entry = await self._event_cache.find(event)
         secret = cookies_of(request).get(_name(event), "")
         device = await self.access.authenticate_device(entry, secret)
@@ -68,13 +68,13 @@ class Devices:
         return Helper(entry, device, secret, api, self._console.language(request))
 
     async def required(self, request: HttpRequest) -> Helper:
-        """The same for requests of the page. Raises `Problem`, also for requests of other sites."""
+        """Return the request's helper. Raises `Problem` if authentication or the CSRF check fails."""
         helper = await self.helper(request, request.params["event"])
         if helper is None:
             raise Problem("unauthorized", headers=[CLOSED])
         if request.method == "POST":
-            sent = request.headers.get(b"x-door", b"")
-            if not hmac.compare_digest(sent, helper.csrf.encode()):
+            token = request.headers.get(b"x-door", b"")
+            if not hmac.compare_digest(token, helper.csrf.encode()):
                 raise Problem("form_expired")
         return helper
 
@@ -85,29 +85,31 @@ class Devices:
         return await self.access.dates_of(event.organizer, series)
 
     async def at_date(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
-        """The same helper at another date, if this browser has opened that date."""
+        """Return the helper's device for another occurrence, if this browser has opened it."""
         other = await self.helper(request, event) if _name(event) in cookies_of(request) else None
         return other if other and other.device.value.name == helper.device.value.name else None
 
     async def open_date(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
         """The cookie for another date of the helper's link. Raises `Problem`."""
-        if known := await self.at_date(request, helper, event):
-            return self.cookie(event, known.secret, known.device.value.until_ms)
+        if existing := await self.at_date(request, helper, event):
+            return self.cookie(event, existing.secret, existing.device.value.until_ms)
         device, entry = helper.device.value, await self._event_cache.find(event)
         link = await self.access.links.get(entry.event.organizer, device.link) if device.of_series else None
         if link is None or not await self.access.find_link(entry, link.value.secret):
             raise Problem("unknown_event")
-        browser = request.headers.get(b"user-agent", b"").decode("latin-1")
-        return self.cookie(event, await self.access.join(entry, link, device.name, browser), device.until_ms)
+        user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
+        return self.cookie(
+            event, await self.access.join(entry, link, device.name, user_agent), device.until_ms
+        )
 
     def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:
-        """The API as somebody who may read this event. Its handler decides what a phone gets of it."""
+        """Return an API client with read access to the event. Callers must filter what reaches the device."""
         event = helper.entry.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))
         return MemberApi(self._console.router, member, request)
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
-        """A header that makes the browser a door of an event."""
+        """Return the Set-Cookie header that stores a device's secret for an event."""
         seconds = max(0, until_ms + limits.RESCHEDULE_AFTER_END_MS - self._console.clock.now_ms()) // 1000
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
@@ -115,7 +117,7 @@ class Devices:
 
 
 def no_access_page(console: ConsolePages, request: HttpRequest) -> HttpResponse:
-    """Tells somebody whose browser is no door of the event how to get access."""
+    """Render the page that explains how to get check-in access."""
     response = console.render(request, "door_join.html", link=None, title="", name="", faults={}, closed=True)
     response.status = 403
     response.headers.append(CLOSED)

@@ -58,8 +58,6 @@ class Namesakes(msgspec.Struct):
 
 
 class Words(msgspec.Struct):
-    """What a helper searches for."""
-
     text: Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
 
 
@@ -74,7 +72,7 @@ def _page(method: str, path: str, name: str, open_to: Audience) -> Operation:
 
 
 def _request(method: str, path: str, name: str) -> Operation:
-    """A request of the page, which is answered in JSON."""
+    """Declare a JSON endpoint used by the check-in page."""
     path = f"/door/{{event}}/{path}"
     return Operation(method, path, f"door_{name}", name, open_to=Audience.DOOR, documented=False)
 
@@ -102,7 +100,7 @@ class HelperPages:
 
     @_page("GET", "/door/worker.js", "worker", Audience.EVERYBODY)
     async def worker(self, request: HttpRequest) -> HttpResponse:
-        """The script that keeps the page for times without a network. Its path decides what it may keep."""
+        """Serve the service worker that caches the page for offline use. Its URL determines its scope."""
         return self.console.file("door_worker.js")
 
     @_page("GET", "/door/{event}/join/{secret}", "joinPage", Audience.HELPER)
@@ -112,7 +110,7 @@ class HelperPages:
 
     @_page("POST", "/door/{event}/join/{secret}", "join", Audience.HELPER)
     async def join(self, request: HttpRequest) -> HttpResponse:
-        """Make this browser a door of the event."""
+        """Register this browser as a door device of the event."""
         access, event = self._devices.access, request.params["event"]
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         raw = await request.body(self.console.settings.current.body_max_bytes)
@@ -122,18 +120,18 @@ class HelperPages:
         link = await access.find_link(entry, request.params["secret"])
         if link is None:
             return await self._join(request)
-        known = await self._devices.helper(request, event) if link.value.series else None
-        if known and (known.device.value.link, known.device.value.name) == (link.id, name):
-            return self.opened(event, known.secret, link.value.until_ms)
-        browser = request.headers.get(b"user-agent", b"").decode("latin-1")
+        existing = await self._devices.helper(request, event) if link.value.series else None
+        if existing and (existing.device.value.link, existing.device.value.name) == (link.id, name):
+            return self.opened(event, existing.secret, link.value.until_ms)
+        user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
         try:
-            secret = await access.join(entry, link, name, browser)
+            secret = await access.join(entry, link, name, user_agent)
         except Problem as problem:
             return await self._join(request, name, problem)
         return self.opened(event, secret, link.value.until_ms)
 
     def opened(self, event: str, secret: str, until_ms: int) -> HttpResponse:
-        """Lead a new door to its page."""
+        """Set the device cookie and redirect to the check-in page."""
         cookie = self._devices.cookie(event, secret, until_ms)
         return HttpResponse(
             303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY_HEADERS], HTML
@@ -151,19 +149,19 @@ class HelperPages:
         all_dates = await self._devices.access.dates_of(
             entry.event.organizer, link.value.series if link else ""
         )
-        coming = [
+        upcoming = [
             date
             for date in all_dates
             if not date.cancelled and instant_ms(date.starts, spec.time_zone) > running_since_ms
         ]
         dates = [
             (date.event, fmt.when(date.starts, spec.time_zone, short=True))
-            for date in coming or all_dates[-1:]
+            for date in upcoming or all_dates[-1:]
         ]
-        if dates and (known := await self._devices.helper(request, entry.event.id)):
-            name = name or known.device.value.name
+        if dates and (existing := await self._devices.helper(request, entry.event.id)):
+            name = name or existing.device.value.name
         faults = {} if problem is None else faults_of(problem, language)
-        answer = self.console.render(
+        response = self.console.render(
             request,
             "door_join.html",
             link=link,
@@ -173,22 +171,22 @@ class HelperPages:
             closed=False,
             dates=dates,
         )
-        answer.status = 410 if link is None else 200 if problem is None else problem.status
-        return answer
+        response.status = 410 if link is None else 200 if problem is None else problem.status
+        return response
 
     @_page("GET", "/door/{event}", "page", Audience.DOOR)
     async def page(self, request: HttpRequest) -> HttpResponse:
-        """The check-in page. It has no names, so that it can be kept on the phone."""
+        """Render the check-in page. It contains no attendee names, so that the phone may cache it."""
         helper = await self._devices.helper(request, request.params["event"])
         if helper is None:
             return no_access_page(self.console, request)
         settings = await self._settings(helper, request)
         words = texts(self.console.language(request), "console")["doors"]
-        shown = msgspec.json.encode(settings | {"texts": words})
+        settings_json = msgspec.json.encode(settings | {"texts": words})
         return self.console.render(
             request,
             "door_page.html",
-            door=shown.decode(),
+            door=settings_json.decode(),
             title=settings["title"],
             camera="",
             rights=await self._devices.access.device_rights(helper.device),
@@ -205,32 +203,34 @@ class HelperPages:
 
     @_request("GET", "settings", "settings")
     async def settings(self, request: HttpRequest) -> HttpResponse:
-        """The event's lists, categories and payment methods."""
+        """Return the event's check-in lists, ticket types and payment methods."""
         return json_response(await self._settings(await self._devices.required(request), request))
 
     @_request("GET", "tickets", "tickets")
     async def tickets(self, request: HttpRequest) -> HttpResponse:
-        """All tickets, then what changes."""
+        """List all tickets or, given a cursor, the changes since then."""
         helper = await self._devices.required(request)
         event, cursor = helper.entry.event, lenient_query(request.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
-        answer = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
-        assert isinstance(answer, HttpResponse), "a list is answered at once"
-        # Each phone asks every second, so the list is passed on as it is.
-        answer.body = answer.body[:-1] + b',"version":%d}' % event.version
-        return answer
+        response = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
+        assert isinstance(response, HttpResponse), "this operation does not stream"
+        # Every phone polls each second, so append to the JSON instead of decoding it.
+        response.body = response.body[:-1] + b',"version":%d}' % event.version
+        return response
 
     @_request("POST", "scans", "scans")
     async def scans(self, request: HttpRequest) -> HttpResponse:
         """Check tickets in, or undo that."""
         helper = await self._devices.required(request)
-        sent = await request.json(_scans, self.console.settings.current.body_max_bytes)
-        return json_response({"results": await self._scanner.scan_all(helper, sent.scans)})
+        batch = await request.json(_scans, self.console.settings.current.body_max_bytes)
+        return json_response({"results": await self._scanner.scan_all(helper, batch.scans)})
 
     @_request("POST", "find", "find")
     async def find(self, request: HttpRequest) -> HttpResponse:
-        """The registrations with an e-mail address that has all these words. Phones keep no addresses. `gone`
-        are the names of people in them who have no valid ticket any more, which explains what is found."""
+        """Search registrations by e-mail address, since phones do not store addresses.
+
+        `gone` in the response names matching contacts who no longer have a valid ticket.
+        """
         helper = await self._devices.required(request)
         words = (
             (await request.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
@@ -239,40 +239,48 @@ class HelperPages:
         page = await self._devices.reader(helper, request).read(
             RegistrationPage, path, q=" ".join(words), limit=_FOUND_MAX
         )
-        found = [each for each in page.items if all(word in _addresses(each) for word in words)]
-        gone = {each.id: _without_ticket(each, words) for each in page.items} if words else {}
-        found += [each for each in page.items if gone.get(each.id) and each not in found]
+        matches = [order for order in page.items if all(word in _addresses(order) for word in words)]
+        gone = {order.id: _without_ticket(order, words) for order in page.items} if words else {}
+        matches += [order for order in page.items if gone.get(order.id) and order not in matches]
         return json_response(
             {
-                "registrations": [each.id for each in found] if words else [],
+                "registrations": [order.id for order in matches] if words else [],
                 "gone": {key: names for key, names in gone.items() if names},
             }
         )
 
     @_request("POST", "namesakes", "namesakes")
     async def tell_apart(self, request: HttpRequest) -> HttpResponse:
-        """What tells people with the same name apart: parts of their addresses, by seat. Phones show them and
-        keep none."""
+        """Return masked e-mail addresses by ticket number, to distinguish people with the same name.
+
+        Phones display the addresses without storing them.
+        """
         helper = await self._devices.required(request)
-        wanted = (await request.json(_namesakes, self.console.settings.current.body_max_bytes)).registrations
-        reader, told = self._devices.reader(helper, request), {}
-        for each in wanted:
-            found = await reader.read(RegistrationView, f"/v1/registrations/{each}")
-            for ticket in found.registration.seats:
-                email = (ticket.attendee and ticket.attendee.email) or (found.contact and found.contact.email)
-                told[ticket.number] = _hinted(email or "")
-        return json_response({"seats": told})
+        registration_ids = (
+            await request.json(_namesakes, self.console.settings.current.body_max_bytes)
+        ).registrations
+        reader, hints = self._devices.reader(helper, request), {}
+        for registration_id in registration_ids:
+            view = await reader.read(RegistrationView, f"/v1/registrations/{registration_id}")
+            for ticket in view.registration.seats:
+                email = (ticket.attendee and ticket.attendee.email) or (view.contact and view.contact.email)
+                hints[ticket.number] = _hinted(email or "")
+        return json_response({"seats": hints})
 
     @_request("GET", "payers/{registration}", "payers")
     async def payer(self, request: HttpRequest) -> HttpResponse:
         """The QR code with which somebody pays by phone, as a picture."""
         helper = await self._devices.required(request)
-        identity = request.params["registration"]
-        found = await self._queries.registration(identity) if is_id(REGISTRATION, identity) else None
-        if found is None or found.event != helper.entry.event.id:
+        registration_id = request.params["registration"]
+        registration = (
+            await self._queries.registration(registration_id)
+            if is_id(REGISTRATION, registration_id)
+            else None
+        )
+        if registration is None or registration.event != helper.entry.event.id:
             raise Problem("unknown_registration")
         return HttpResponse(
-            200, qr_code(self._links.payer_page(found)).svg().encode(), [*SECURITY_HEADERS], _SVG
+            200, qr_code(self._links.payer_page(registration)).svg().encode(), [*SECURITY_HEADERS], _SVG
         )
 
     @_request("POST", "sales", "sales")
@@ -284,12 +292,12 @@ class HelperPages:
             return json_response(Result(sale.scan_id, "not_on_list"))
         body = msgspec.to_builtins(sale)
         try:
-            made = await helper.api.call(
+            checked_in = await helper.api.call(
                 CheckedIn, "POST", f"/v1/events/{helper.entry.event.id}/walk-ins", body
             )
         except Problem as problem:
             return json_response(await self._scanner.refused(helper, sale.scan_id, problem))
-        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(made)))
+        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(checked_in)))
 
     @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.FINDER)
     async def ticket(self, request: HttpRequest) -> HttpResponse:
@@ -313,7 +321,7 @@ class HelperPages:
         )
 
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
-        """What the page needs to know about the event and its device."""
+        """Return the event and device settings for the check-in page."""
         event, device, language = helper.entry.event, helper.device, self.console.language(request)
         spec, now_ms = event.spec, self.console.clock.now_ms()
         view = await self._queries.event(event.id)
@@ -322,17 +330,17 @@ class HelperPages:
         dates = _day_titles(spec, fmt) | row_titles(spec, fmt)
         lists = [
             {
-                "key": each.key,
-                "title": dates.get(each.key) or each.title.best(language),
-                "is_day": spec.day(each.key) is not None,
-                "categories": list(each.categories),
-                "times": each.times,
-                **schedule_rule(spec, each.key),
-                "opens_at": None if each.window is None else _iso(each.window.opens_ms),
-                "closes_at": None if each.window is None else _iso(each.window.closes_ms),
+                "key": entry.key,
+                "title": dates.get(entry.key) or entry.title.best(language),
+                "is_day": spec.day(entry.key) is not None,
+                "categories": list(entry.categories),
+                "times": entry.times,
+                **schedule_rule(spec, entry.key),
+                "opens_at": None if entry.window is None else _iso(entry.window.opens_ms),
+                "closes_at": None if entry.window is None else _iso(entry.window.closes_ms),
             }
-            for each in spanning(spec).all_check_in_lists()
-            if helper.may_use(each.key)
+            for entry in spanning(spec).all_check_in_lists()
+            if helper.may_use(entry.key)
         ]
         return {
             "event": event.id,
@@ -343,12 +351,17 @@ class HelperPages:
             "time_zone": spec.time_zone,
             "language": language,
             "locale": browser_locale(language),
-            "decimals": {each.currency: MINOR_DIGITS.get(each.currency, 2) for each in spec.categories},
+            "decimals": {
+                ticket_type.currency: MINOR_DIGITS.get(ticket_type.currency, 2)
+                for ticket_type in spec.categories
+            },
             "device": device.id[-12:],
             "name": device.value.name,
             "until_ms": device.value.until_ms,
             "csrf": helper.csrf,
-            "categories": {each.key: each.title.best(language) for each in spec.categories},
+            "categories": {
+                ticket_type.key: ticket_type.title.best(language) for ticket_type in spec.categories
+            },
             "lists": lists,
             "has_entrance": not (spec.days or spec.check_in_lists) and helper.may_use(None),
             **slot_settings(spec, language),
@@ -360,9 +373,9 @@ class HelperPages:
 
 
 def _addresses(registration: RegistrationOut) -> str:
-    """All e-mail addresses of a registration, in small letters."""
+    """Return all e-mail addresses of a registration, case-folded."""
     people = [registration.contact, *(ticket.attendee for ticket in registration.seats)]
-    return "\n".join((each.email or "").casefold() for each in people if each)
+    return "\n".join((person.email or "").casefold() for person in people if person)
 
 
 def _title_with_date(spec: EventSpec, fmt: Formatter) -> str:
@@ -371,7 +384,7 @@ def _title_with_date(spec: EventSpec, fmt: Formatter) -> str:
 
 
 def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
-    """Of the days whose list has no title from the organizer."""
+    """Return titles for the days whose check-in list the organizer has not named."""
     named = {entry.key for entry in spec.check_in_lists}
     return {
         day.key: fmt.when(day.starts_local, spec.time_zone, short=True)
@@ -386,13 +399,13 @@ def _without_ticket(registration: RegistrationOut, words: list[str]) -> str:
     contact, tickets = registration.contact, registration.seats
     if not contact or not matches_search(f"{contact.name} {contact.email}", " ".join(words)):
         return ""
-    own = [each for each in tickets if each.addon_to is UNSET]
-    own = [each for each in own if (each.attendee or contact).name == contact.name]
-    return contact.name if own and all(each.status == "cancelled" for each in own) else ""
+    own_tickets = [ticket for ticket in tickets if ticket.addon_to is UNSET]
+    own_tickets = [ticket for ticket in own_tickets if (ticket.attendee or contact).name == contact.name]
+    return contact.name if own_tickets and all(ticket.status == "cancelled" for ticket in own_tickets) else ""
 
 
 def _hinted(email: str) -> str:
-    """Enough of an address for somebody who is asked for it: `ada…e@example.org`."""
+    """Mask an address so that its owner can still recognize it: `ada…e@example.org`."""
     name, _, domain = email.rpartition("@")
     return f"{name[:_SHOWN_CHARS]}…{name[-1:]}@{domain}" if len(name) > _SHOWN_CHARS + 1 else email
 

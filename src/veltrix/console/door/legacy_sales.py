@@ -1,4 +1,4 @@
-"""Sales by the check-in page of 0.8.0 and earlier, which phones keep across an update."""
+"""Supports sales from the check-in page of 0.8.0 and earlier, which phones may still have cached."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from veltrix.domain.money.pricing import marginal_prices, prorated, seats_across
 
 
 class Sale(msgspec.Struct):
-    """Tickets that are sold at the door. `undo`: it was a mistake."""
+    """A sale at the door or, with `undo`, its reversal."""
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     category: Annotated[str, Meta(max_length=64)]
@@ -39,21 +39,21 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
 
 
 def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
-    """A ticket that the door sells. `seats` are the price steps of the largest party that has room."""
+    """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
     party = [ticket_type.key] * spec.seats_per_registration
     steps = seats_across_steps(spec, party, now_ms, free)
-    left, seats = Counter(free), []
+    remaining, tickets = Counter(free), []
     keys = steps if steps[0] == party[0] else party
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
         pools = (spec.category(key) or ticket_type).pools
-        left.subtract(pools)
-        if any(left[pool] < 0 for pool in pools):
+        remaining.subtract(pools)
+        if any(remaining[pool] < 0 for pool in pools):
             break
-        seats.append({"key": key, "price_minor": price_minor})
+        tickets.append({"key": key, "price_minor": price_minor})
     return {
         "key": ticket_type.key,
         "price_minor": prorated(spec, ticket_type, now_ms).price_minor,
         "currency": ticket_type.currency,
         "free": min(free.get(pool, 0) for pool in ticket_type.pools),
-        "seats": seats,
+        "seats": tickets,
     }

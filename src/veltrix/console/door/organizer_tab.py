@@ -47,9 +47,9 @@ class DoorPages:
 
     @console_page("GET", "/events/{event}/door", "door", Scope.CHECK_IN)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """`show` opens a dialog: for a ticket's code, a new link or list, or the link with this id."""
-        event, shown = await read_event(visitor), visitor.query.get("show", "")
-        if shown == "ticket":
+        """Show the tab, or the dialog or helper link named by the `show` parameter."""
+        event, dialog = await read_event(visitor), visitor.query.get("show", "")
+        if dialog == "ticket":
             day = (await self._event_cache.latest(event.id)).event.spec.current_day(visitor.fmt.now_ms)
             current = (
                 entry.key
@@ -58,22 +58,22 @@ class DoorPages:
             )
             fields = {"list": day.key if day else next(current, "")}
             return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
-        if shown == "takings":
+        if dialog == "takings":
             summary = await visitor.api.read(DoorSummaryOut, f"/v1/events/{event.id}/door-summary")
             names = {
                 device: await self._devices.access.device_name(visitor.member.organizer, device)
                 for device in {total.device for total in summary.totals}
             }
             return _render(visitor, "door_takings.html", event, summary=summary, names=names)
-        if shown in _FORMS:
+        if dialog in _FORMS:
             visitor.require(Scope.WRITE)
             return _render(
                 visitor,
-                _FORMS[shown],
+                _FORMS[dialog],
                 event,
                 fields={"times": "1", "all_dates": visitor.query.get("all_dates", "")},
             )
-        return await self._page(visitor, event, link=shown)
+        return await self._page(visitor, event, link=dialog)
 
     @console_page("GET", "/series/{series}/door", "seriesDoor", Scope.WRITE)
     async def series_page(self, visitor: Visitor) -> HttpResponse:
@@ -92,7 +92,7 @@ class DoorPages:
         if fields.get("list"):
             scan["list"] = fields["list"]
         try:
-            seat = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
+            ticket = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
             reason = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
             faults = {"ticket": " ".join(visitor.faults(reason).values())}
@@ -110,12 +110,12 @@ class DoorPages:
                 visitor, "check_ticket.html", event, reason, seat=None, fields=fields, faults=faults
             )
         spec = (await self._event_cache.latest(event.id)).event.spec
-        slots = _slots_at_door(spec, seat, fields.get("list", ""))
+        slots = _slots_at_door(spec, ticket, fields.get("list", ""))
         return _render(
             visitor,
             "check_ticket.html",
             event,
-            seat=seat,
+            seat=ticket,
             fields=fields,
             slots=[slot_label(spec, slot, visitor.fmt) for slot in slots],
             warning=_time_warning(visitor, slots),
@@ -125,16 +125,16 @@ class DoorPages:
     async def here(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         event = await read_event(visitor)
-        known = await self._devices.helper(visitor.call, event.id)
-        if known is not None:
-            await self._devices.access.bind_to_session(known.device, visitor.visit.session)
+        existing = await self._devices.helper(visitor.call, event.id)
+        if existing is not None:
+            await self._devices.access.bind_to_session(existing.device, visitor.visit.session)
             return visitor.go(f"/door/{event.id}")
         entry = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
         until_ms = self.console.clock.now_ms() + _HERE_MS
-        browser = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
+        user_agent = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
-            entry, name, browser, until_ms, [], session=visitor.visit.session
+            entry, name, user_agent, until_ms, [], session=visitor.visit.session
         )
         return self._helpers.opened(event.id, secret, until_ms)
 
@@ -214,20 +214,20 @@ def _render(
     )
 
 
-def _slots_at_door(spec: EventSpec, seat: CheckedIn, list_key: str) -> list[Slot]:
+def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Slot]:
     """The ticket's slots in the row of this check-in list, or else its entry time."""
-    slots = [slot for key in seat.slots or () if (slot := find_slot(spec, key))]
+    slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
     in_row = [slot for slot in slots if slot.row.key == list_key]
-    return in_row or [slot for slot in slots if seat.category in slot.row.categories]
+    return in_row or [slot for slot in slots if ticket.category in slot.row.categories]
 
 
 def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
-    """Empty if one of the slots is now. This mirrors `offTime` in door.js."""
+    """Return a warning if the guest is early or late for their slots. Mirrors `offTime` in door.js."""
     now_ms = visitor.fmt.now_ms
-    coming = [slot for slot in slots if now_ms < slot.ends_ms]
-    if not slots or any(slot.starts_ms - limits.SLOT_EARLY_MS <= now_ms for slot in coming):
+    upcoming = [slot for slot in slots if now_ms < slot.ends_ms]
+    if not slots or any(slot.starts_ms - limits.SLOT_EARLY_MS <= now_ms for slot in upcoming):
         return ""
-    return str(visitor.text["doors"]["early" if coming else "late"])
+    return str(visitor.text["doors"]["early" if upcoming else "late"])
 
 
 def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
@@ -243,7 +243,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
 
 
 def _possible_days(event: EventOut) -> list[dict[str, str]]:
-    """The days that an event could get, if its tickets would otherwise get in only once."""
+    """Suggest days for a multi-day event whose tickets would otherwise admit only once."""
     is_settled = event.days or event.check_in_lists or event.series
     return [] if is_settled else split_into_days(event.starts_at, event.ends_at)
 
@@ -254,7 +254,7 @@ def _can_scan(base_url: str) -> bool:
 
 
 def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator[str]:
-    """Whom a list admits, how often, and when."""
+    """Yield descriptions of whom a list admits, how often and when."""
     words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
     titles = titles_of(visitor, event) if entry.categories else {}
     yield ", ".join(titles[key] for key in entry.categories) or words["everybody"]

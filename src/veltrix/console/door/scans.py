@@ -1,4 +1,7 @@
-"""Checks tickets in for a helper's phone, one by one or those that it scanned while it was offline."""
+"""Processes ticket scans from a helper's phone, including batches made offline.
+
+`seat` is a ticket's number.
+"""
 
 from __future__ import annotations
 
@@ -45,10 +48,11 @@ _TRY_LATER: Final = 429
 
 
 class Scan(msgspec.Struct):
-    """A scan of the page. `ticket` is the scanned text; people found by name have `seat` and `holder`.
+    """A scan, or a cash payment, sent by the check-in page.
 
-    `offline`: the phone has already let the person in. With `cash_minor` it is no scan, but cash for the
-    registration, or with `all_dates` for all dates that were booked with it.
+    `ticket` is the scanned text; a check-in by name has `seat` and `holder` instead. `offline` means that the
+    person was already admitted. `cash_minor` records cash for the registration or, with `all_dates`, for all
+    occurrences booked with it.
     """
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
@@ -71,7 +75,7 @@ class Scans(msgspec.Struct):
 
 
 class Result(msgspec.Struct, omit_defaults=True):
-    """What became of a scan: `in`, `out`, `again`, or why the person may not come in."""
+    """The outcome of a scan: `in`, `out`, `again`, or the reason for refusing entry."""
 
     scan_id: str
     result: str
@@ -82,7 +86,7 @@ class Result(msgspec.Struct, omit_defaults=True):
 
 
 class Scanner:
-    """Sends scans to the API, and reports whom an offline phone let in although it should not have."""
+    """Submits scans to the API, and records offline admissions that turn out to be invalid."""
 
     def __init__(self, queries: Queries, devices: Devices) -> None:
         self._queries = queries
@@ -91,19 +95,18 @@ class Scanner:
     async def scan_all(self, helper: Helper, scans: list[Scan]) -> list[Result]:
         """The results of scans, in their order. Those of one registration are decided one after the other:
         cash may confirm the ticket that is scanned next."""
-        by_seat: dict[int | str, list[Scan]] = {}
-        for each in scans:
-            by_seat.setdefault(each.registration or each.seat or each.scan_id, []).append(each)
+        by_registration: dict[int | str, list[Scan]] = {}
+        for scan in scans:
+            by_registration.setdefault(scan.registration or scan.seat or scan.scan_id, []).append(scan)
 
-        async def one_after_the_other(theirs: list[Scan]) -> list[Result]:
-            return [await self.scan(helper, each) for each in theirs]
+        async def scan_sequentially(batch: list[Scan]) -> list[Result]:
+            return [await self.scan(helper, scan) for scan in batch]
 
-        found = await asyncio.gather(*map(one_after_the_other, by_seat.values()))
-        results = {result.scan_id: result for each in found for result in each}
-        return [results[each.scan_id] for each in scans]
+        batches = await asyncio.gather(*map(scan_sequentially, by_registration.values()))
+        results = {result.scan_id: result for batch in batches for result in batch}
+        return [results[scan.scan_id] for scan in scans]
 
     async def scan(self, helper: Helper, scan: Scan) -> Result:
-        """The result of one scan."""
         if not helper.may_use(scan.list):
             return Result(scan.scan_id, "not_on_list")
         if scan.cash_minor:
@@ -114,13 +117,13 @@ class Scanner:
         if scan.list:
             body["list"] = scan.list
         try:
-            answer = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event}/check-ins", body)
+            checked_in = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event}/check-ins", body)
         except Problem as problem:
             result = await self.refused(helper, scan.scan_id, problem)
             if scan.offline and not scan.undo and result.result != AGAIN:
                 await self._report(helper, scan, problem)
             return result
-        return Result(scan.scan_id, "out" if scan.undo else "in", ticket_of(answer))
+        return Result(scan.scan_id, "out" if scan.undo else "in", ticket_of(checked_in))
 
     async def _pay(self, helper: Helper, scan: Scan) -> Result:
         """Record cash. `ticket` of the result has what is still owed."""
@@ -138,7 +141,7 @@ class Scanner:
         return Result(scan.scan_id, "unpaid" if scan.undo else "paid", msgspec.to_builtins(paid))
 
     async def refused(self, helper: Helper, scan: str, problem: Problem) -> Result:
-        """The result for a refusal."""
+        """Convert an API problem into a scan result."""
         if problem.status >= 500 or problem.status == _TRY_LATER:
             return Result(scan, AGAIN)
         result = Result(scan, scan_result(problem))
@@ -147,49 +150,52 @@ class Scanner:
             result.result, result.event = "other_event", other.title
             if other.starts_at:
                 result.event += f" · {self._devices.formatter(helper).when(other.starts_at, 'UTC')}"
-        before = problem.members.get("checked_in")
-        if before is not None:
-            result.time = before.time
+        first_check_in = problem.members.get("checked_in")
+        if first_check_in is not None:
+            result.time = first_check_in.time
             organizer = helper.entry.event.organizer
-            result.by = await self._devices.access.device_name(organizer, before.device)
+            result.by = await self._devices.access.device_name(organizer, first_check_in.device)
         return result
 
     async def _report(self, helper: Helper, scan: Scan, problem: Problem) -> None:
-        """Tell the organizer whom the phone let in."""
-        found = None
+        """Record an invalid offline admission for the organizer."""
+        registration = None
         if is_id(REGISTRATION, scan.registration):
-            found = await self._queries.registration(scan.registration)
-        if found is None or scan.seat not in [ticket.number for ticket in found.seats]:
+            registration = await self._queries.registration(scan.registration)
+        if registration is None or scan.seat not in [ticket.number for ticket in registration.seats]:
             return
-        if found.event != helper.entry.event.id:
+        if registration.event != helper.entry.event.id:
             return
         conflict = OfflineConflict(
-            found.id,
+            registration.id,
             scan.seat,
             scan.list or "",
             problem.code,
             helper.device.id,
             parse_instant(scan.scanned_at) or 0,
         )
-        before = problem.members.get("checked_in")
-        if before is not None:
-            conflict.first_device, conflict.first_ms = before.device, parse_instant(before.time) or 0
+        first_check_in = problem.members.get("checked_in")
+        if first_check_in is not None:
+            conflict.first_device, conflict.first_ms = (
+                first_check_in.device,
+                parse_instant(first_check_in.time) or 0,
+            )
             if conflict.scanned_ms < conflict.first_ms:  # this phone was first, but came back later
                 conflict.device, conflict.first_device = conflict.first_device, conflict.device
                 conflict.scanned_ms, conflict.first_ms = conflict.first_ms, conflict.scanned_ms
         await self._devices.access.record_conflict(helper.entry, scan.scan_id, conflict)
 
 
-def ticket_of(answer: CheckedIn) -> dict[str, Any]:
+def ticket_of(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
-    payment = answer.payment
+    payment = checked_in.payment
     return {
-        "seat": answer.seat,
-        "registration": answer.registration,
-        "name": answer.attendee.name if answer.attendee else "",
-        "category": answer.category,
-        "spot": answer.spot or "",
-        "addons": answer.addons or [],
+        "seat": checked_in.seat,
+        "registration": checked_in.registration,
+        "name": checked_in.attendee.name if checked_in.attendee else "",
+        "category": checked_in.category,
+        "spot": checked_in.spot or "",
+        "addons": checked_in.addons or [],
         "due_minor": max(0, payment.due_minor) if payment else 0,
         "currency": payment.currency if payment else "EUR",
     }

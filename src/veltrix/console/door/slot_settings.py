@@ -1,4 +1,7 @@
-"""What a door's page needs in order to check day tickets and time slots without a network."""
+"""Settings with which the check-in page validates day tickets and time slots offline.
+
+A row is the consecutive time slots of one programme item.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +15,26 @@ from veltrix.formatting.formatter import Formatter
 
 
 def schedule_rule(spec: EventSpec, key: str) -> dict[str, Any]:
-    """The list of a day or a row admits tickets with a slot in one of its `rows`, and tickets of the
-    categories `whole` that have no slot of their own. This mirrors `schedule.admissions`."""
+    """Return the admission rule of a day's or row's check-in list. Mirrors `schedule.admissions`.
+
+    The list admits tickets with a slot in one of `rows`, and slotless tickets of the types in `whole`.
+    """
     if any(row.key == key for row in spec.slot_rows):
         return {"rows": [key], "whole": [], "is_row": True}
     if spec.day(key) is None:
         return {}
     return {
         "rows": [row.key for row in spec.slot_rows if row.day == key],
-        "whole": [each.key for each in spec.categories if each.valid_days is None or key in each.valid_days],
+        "whole": [
+            ticket_type.key
+            for ticket_type in spec.categories
+            if ticket_type.valid_days is None or key in ticket_type.valid_days
+        ],
     }
 
 
 def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
-    """Each row has the times of its first slot, from which the others follow."""
+    """Describe each row by its first slot, from which the page computes the others."""
     return {
         "early_ms": limits.SLOT_EARLY_MS,
         "rows": {
@@ -42,7 +51,7 @@ def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
 
 
 def row_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
-    """With their start, because several rows may have the same title."""
+    """Return row titles with their start times, because several rows may share a title."""
     when = partial(fmt.when, zone=spec.time_zone, short=True)
     return {
         slot.row.key: f"{slot.title.best(fmt.language)} · {when(slot.starts_ms)}"

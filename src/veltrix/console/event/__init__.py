@@ -1,1 +1,1 @@
-"""An event that runs: its numbers, messages, files and reports."""
+"""Pages for running an event: overview, messages, imports, exports and reports."""

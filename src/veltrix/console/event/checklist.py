@@ -25,11 +25,11 @@ from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
 
 SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
-"""What buyers must know about the seller, by the names of the branding."""
+"""The branding fields that identify the seller to buyers."""
 _PAYMENT_ACCOUNT: Final = "/console/payment-account"
 
 State = Literal["done", "to_do", "warning", "optional"]
-"""Only `to_do` prevents opening."""
+"""The state of a step. Only `to_do` prevents opening the sale."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,11 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Checklist:
-    """`opens` is when the sale starts, if that is later. `is_test`: tickets would be valid but unpaid."""
+    """The steps before a sale opens.
+
+    `opens` is the start of the sale, if that is in the future. `is_test` means that the provider's test key
+    is in use, so tickets would be valid without real payment.
+    """
 
     event: EventOut
     steps: Sequence[Step]
@@ -68,8 +72,13 @@ async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
 
 async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
     brandings, organizer = visitor.console.brandings, visitor.member.organizer
-    general, own = await brandings.stored(organizer), await brandings.stored(organizer, event_id)
-    return [name for name in SELLER if not (getattr(own, name) or getattr(general, name))]
+    organizer_branding, event_branding = (
+        await brandings.stored(organizer),
+        await brandings.stored(organizer, event_id),
+    )
+    return [
+        name for name in SELLER if not (getattr(event_branding, name) or getattr(organizer_branding, name))
+    ]
 
 
 class _Steps:
@@ -83,8 +92,8 @@ class _Steps:
         self.is_test = False
 
     async def all(self) -> AsyncIterator[Step]:
-        says = self._says
-        tickets = f"{says.tickets()} · {self._seats()}"
+        sentences = self._says
+        tickets = f"{sentences.tickets()} · {self._seats()}"
         yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
         if draw := await self._draw():
             yield draw
@@ -92,16 +101,16 @@ class _Steps:
             yield self._step(
                 "questions", ", ".join(questions), f"{self._base}/settings/questions", dialog=False
             )
-        if says.is_paid:
-            methods, href = says.payment_methods(), f"{self._base}/settings/methods?from=overview"
+        if sentences.is_paid:
+            methods, href = sentences.payment_methods(), f"{self._base}/settings/methods?from=overview"
             if methods:
                 yield self._step("methods", methods, href)
             else:
-                yield self._step("methods", says.say("not_set"), href, "to_do", "choose")
+                yield self._step("methods", sentences.say("not_set"), href, "to_do", "choose")
             if account := await self._account():
                 yield account
             yield await self._vat()
-            yield self._step("refunds", says.refunds(), f"{self._base}/settings/refunds?from=overview")
+            yield self._step("refunds", sentences.refunds(), f"{self._base}/settings/refunds?from=overview")
             yield await self._seller()
             if self._visitor.api.may(Scope.ADMIN) and not self._visitor.member.events:
                 yield await self._invoices()
@@ -128,7 +137,7 @@ class _Steps:
         return str(self._visitor.text["new_event"]["seat_count"].format(count=seats))
 
     async def _draw(self) -> Step | None:
-        """A draw that nobody can enter would leave the tickets to the fastest."""
+        """Return the draw step. A draw that closes before the sale opens blocks it, as nobody could enter."""
         draw, href = self._event.draw, f"{self._base}/settings/draw?from=overview"
         if draw is None:
             return None
@@ -145,7 +154,7 @@ class _Steps:
         return self._step("draw", detail, href)
 
     async def _account(self) -> Step | None:
-        """What is wrong with online payment, if the member may know."""
+        """Return a step for a problem with online payments, if the member may see the account."""
         visitor, payment, words = self._visitor, self._event.payment, self._words
         if visitor.member.events or payment is None or payment.online is None:
             return None
@@ -153,23 +162,23 @@ class _Steps:
         href = with_origin(_PAYMENT_ACCOUNT, self._base)
         if account is None:
             return self._step("account", words["no_account"], href, "to_do", "connect")
-        is_practice = account.provider == "practice"
-        self.is_test = account.test and not is_practice
+        is_test_mode = account.provider == "practice"
+        self.is_test = account.test and not is_test_mode
         if refused := refused_price_text(visitor, self._event, account.provider):
             return self._step("account", refused, f"{self._base}/tickets", "warning", dialog=False)
         if not account.test:
             return None
-        detail = words["practice" if is_practice else "test"]
-        return self._step("account", detail, href, "warning", "go_live", dialog=is_practice)
+        detail = words["practice" if is_test_mode else "test"]
+        return self._step("account", detail, href, "warning", "go_live", dialog=is_test_mode)
 
     async def _vat(self) -> Step:
-        href, says = f"{self._base}/vat", self._says
-        details = None if says.tax_rates_bp else await invoice_details(self._visitor)
-        if says.tax_rates_bp or (details and (details.exempt or details.receipts)):
-            return self._step("vat", says.vat(), href)
+        href, sentences = f"{self._base}/vat", self._says
+        details = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
+        if sentences.tax_rates_bp or (details and (details.exempt or details.receipts)):
+            return self._step("vat", sentences.vat(), href)
         if lacks_exemption_reason(self._visitor, details):
             return self._step("vat", self._words["no_reason"], href, "to_do", "add")
-        return self._step("vat", says.vat(), href, "optional")
+        return self._step("vat", sentences.vat(), href, "optional")
 
     async def _seller(self) -> Step:
         visitor = self._visitor

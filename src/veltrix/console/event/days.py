@@ -53,7 +53,7 @@ class DayPages:
 
     @console_page("GET", "/events/{event}/days/new", "newDay", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
-        """Suggests the week after the last day."""
+        """Show the form for a new day, prefilled with one week after the last day."""
         event = await _event_with_days(visitor)
         last = _scheduled(event)[-1]
         times = day_entry(*(datetime.fromisoformat(at) + _WEEK for at in (last.starts_at, last.ends_at)))
@@ -76,7 +76,7 @@ class DayPages:
 
     @console_form("/events/{event}/days/{day}/move", "moveDay", Scope.WRITE)
     async def move(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """The day of a draft is just corrected, so that no page calls it moved."""
+        """Move a day. In a draft the day is simply edited, so that it is not shown as moved."""
         (event, day) = await _event_and_day(visitor)
         with on_problem(_times_dialog, visitor, event, day, fields):
             if event.status == "draft":
@@ -98,7 +98,7 @@ class DayPages:
 
     @console_form("/events/{event}/days/{day}/cancel", "cancelDay", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """The day of a draft is removed."""
+        """Cancel a day, or remove it if the event is a draft."""
         (event, day) = await _event_and_day(visitor)
         with on_problem(_cancel_dialog, visitor, event, day, fields):
             if event.status == "draft":

@@ -1,4 +1,6 @@
-"""An event's draw as the overview and the reports show it, and the page that gives up on the beacon."""
+"""Shows the state of an event's draw (ticket lottery), and lets the organizer run the draw without the
+beacon, the public source of randomness.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from veltrix.web.requests import HttpResponse
 
 
 class DrawCounts(NamedTuple):
-    """The undecided `entries` and the `tickets` that they ask for, and those without a confirmed address."""
+    """The numbers of undecided entries, of tickets they request, and of unverified entries."""
 
     entries: int
     tickets: int
@@ -26,8 +28,11 @@ class DrawCounts(NamedTuple):
 
 
 class DrawCard(NamedTuple):
-    """`counts` is None after the draw, and while people are being counted. `is_running`: the next phase is
-    expected within moments."""
+    """The draw panel of the overview.
+
+    `counts` is None after the draw and while totals are being computed. `is_running` means that the next
+    phase is imminent.
+    """
 
     sentences: list[str]
     counts: DrawCounts | None
@@ -39,7 +44,7 @@ class DrawCard(NamedTuple):
 def draw_card(
     visitor: Visitor, event: EventOut, stored: Event, totals: EventSummary | None
 ) -> DrawCard | None:
-    """None without a draw, and if the event was cancelled or ended before its draw."""
+    """Build the draw panel; None if there is no draw, or the event was cancelled or ended before it."""
     now_ms = visitor.fmt.now_ms
     phase = stored.draw_phase(now_ms)
     is_done = phase is DrawPhase.DONE
@@ -64,7 +69,7 @@ def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -
 
 def _sentences(visitor: Visitor, event: Event) -> list[str]:
     words, fmt, terms, progress = visitor.text["draw"], visitor.fmt, event.spec.draw, event.draw
-    assert terms is not None, "it has a draw"
+    assert terms is not None, "the event has a draw"
     zone, has_beacon = event.spec.time_zone, terms.beacon and not (progress and progress.given_up_ms)
     if progress and progress.finished_ms:
         time, place = fmt.when(progress.finished_ms, zone, short=True), progress.last_seated_place
@@ -91,7 +96,7 @@ class DrawPages:
 
     @console_form("/events/{event}/give-up-beacon", "drawWithoutBeacon", Scope.WRITE)
     async def give_up(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Nothing is left to do if the beacon has answered meanwhile."""
+        """Run the draw without the beacon, unless the beacon has responded in the meantime."""
         event = await read_event(visitor)
         if not (confirmed(fields) and await _awaits_beacon(visitor, event)):
             return await _ask_to_give_up(visitor)

@@ -36,7 +36,7 @@ _IN_STANDING_NOTICE: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 _EARLIER_DAYS: Final = 100
 _NEXT_DATES: Final = 5
 _COUNTING_S: Final = 0.5
-"""After this time the page is shown, also if not all money is counted yet."""
+"""Time budget for computing revenue; after it, the page is shown with incomplete figures."""
 
 
 class ListedSeries(msgspec.Struct):
@@ -54,7 +54,10 @@ Listed = EventOut | ListedSeries
 
 @dataclass(frozen=True, slots=True)
 class EventListCard:
-    """An event, or a series with the `room` of its next date. `figure` stands beside that."""
+    """A list entry for an event or series.
+
+    `room` is the occupancy, of the next occurrence for a series; `figure` is the text beside it.
+    """
 
     id: str
     href: str
@@ -71,25 +74,25 @@ class EventListPages:
 
     @console_page("GET", "", "events", ANY_ROLE)
     async def listed(self, visitor: Visitor) -> HttpResponse:
-        """The events of one filter, in pages. A search is for all events."""
+        """List one page of the events under a filter. A search ignores the filter."""
         query, groups = visitor.query, await _by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
-        words, shown = fold_name(search).split(), query.get("show", "")
-        if shown not in _FILTERS:
-            shown = next((name for name in _FILTERS if groups[name]), "coming")
-        events = groups[shown]
+        words, active_filter = fold_name(search).split(), query.get("show", "")
+        if active_filter not in _FILTERS:
+            active_filter = next((name for name in _FILTERS if groups[name]), "coming")
+        events = groups[active_filter]
         if words:
             events = [event for name in _FILTERS for event in groups[name] if _matches(event, words)]
         number = whole_number(query.get("page", "")) or 1
         end = number * limits.EVENTS_SHOWN
-        cards, counted = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
+        cards, is_complete = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
         is_start = may_create and not words and number == 1
-        page = f"/console?{urlencode({'show': shown, 'q': search})}&page="
-        tasks, found = OpenTasks([], complete=True), SearchResult([])
+        page = f"/console?{urlencode({'show': active_filter, 'q': search})}&page="
+        tasks, search_result = OpenTasks([], complete=True), SearchResult([])
         if visitor.api.may(Scope.READ) and number == 1:
             if words:
-                found = await visitor.api.read(
+                search_result = await visitor.api.read(
                     SearchResult, "/v1/search", q=search, cursor=query.get("cursor")
                 )
             else:
@@ -97,12 +100,12 @@ class EventListPages:
         return visitor.page(
             "events.html",
             tasks=[task_line(visitor, task) for task in tasks.tasks if task.kind not in _IN_STANDING_NOTICE],
-            found=found,
+            found=search_result,
             filters=[
                 Link(
                     f"{visitor.text['events'][name]} {len(group)}",
                     f"/console?show={name}",
-                    current=name == shown and not words,
+                    current=name == active_filter and not words,
                 )
                 for name, group in groups.items()
                 if group or name == "coming"
@@ -110,7 +113,7 @@ class EventListPages:
             has_events=any(groups.values()),
             may_create=may_create,
             cards=cards,
-            counted=counted and tasks.complete,
+            counted=is_complete and tasks.complete,
             search=search,
             next_page=f"{page}{number + 1}" if len(events) > end else "",
             previous_page=f"{page}{number - 1}" if number > 1 else "",
@@ -119,28 +122,33 @@ class EventListPages:
 
     async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[EventListCard], bool]:
         """The events with their figures, and whether all money is counted."""
-        now_s, fmt, cards, counted = self.console.clock.monotonic_s, visitor.fmt, list[EventListCard](), True
+        now_s, fmt, cards, is_complete = (
+            self.console.clock.monotonic_s,
+            visitor.fmt,
+            list[EventListCard](),
+            True,
+        )
         until_s, sums_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
                 continue
             seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-            room = room_of(event, seats)
+            occupancy = room_of(event, seats)
             figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
-            if is_paid(event) and room.taken and sums_left:
+            if is_paid(event) and occupancy.taken and sums_left:
                 sums_left -= 1
                 path = f"/v1/events/{event.id}/summary"
                 totals = None if now_s() > until_s else await visitor.api.read(EventSummary, path)
                 if not (totals and totals.complete):
-                    counted = False
+                    is_complete = False
                 elif totals.payments:
                     figure = fmt.money(totals.payments.paid_minor, totals.payments.currency)
-            cards.append(_event_card(visitor, event, room, figure))
-        return cards, counted
+            cards.append(_event_card(visitor, event, occupancy, figure))
+        return cards, is_complete
 
 
-def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> EventListCard:
+def _event_card(visitor: Visitor, event: EventOut, occupancy: Room, figure: str) -> EventListCard:
     fmt, zone = visitor.fmt, event.time_zone
     when = fmt.days(event.start_time, event.end_time, zone)
     if schedule := schedule_of(event, fmt):
@@ -148,7 +156,7 @@ def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> E
     elif when == fmt.day(event.start_time, zone):
         when = fmt.when(event.start_time, zone, short=True)
     title, status = text_of(event.title, visitor), visitor.navigation.status(event)
-    return EventListCard(event.id, f"/console/events/{event.id}", title, status, when, room, figure)
+    return EventListCard(event.id, f"/console/events/{event.id}", title, status, when, occupancy, figure)
 
 
 async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
@@ -186,8 +194,7 @@ async def _by_filter(visitor: Visitor) -> dict[str, list[Listed]]:
 
 
 async def all_events(visitor: Visitor) -> list[EventOut]:
-    """The organizer's single events that the member sees: first those that are not over, each by their
-    start."""
+    """Return the member's events outside series by start time, with ended and cancelled ones last."""
     events: list[EventOut] = []
     cursor: str | None = None
     while visitor.api.may(Scope.READ):
@@ -233,9 +240,9 @@ def _start_of(series: SeriesOut) -> str:
 
 
 def _matches(event: Listed, words: list[str]) -> bool:
-    """Whether an event's name, place, address or date has words that begin with each of these."""
+    """Whether each search word is a prefix of a word in the event's title, venue, slug or date."""
     texts = [*event.title.values.values(), event.start_time[:10]]
     if isinstance(event, EventOut):
         texts += [event.slug, *(event.venue.values.values() if event.venue else ())]
-    known = fold_name(" ".join(texts)).split()
-    return all(any(text.startswith(word) for text in known) for word in words)
+    event_words = fold_name(" ".join(texts)).split()
+    return all(any(text.startswith(word) for text in event_words) for word in words)

@@ -1,4 +1,4 @@
-"""The page to say what the columns of an uploaded list are."""
+"""The page that maps the columns of an uploaded attendee list to registration fields."""
 
 from __future__ import annotations
 
@@ -36,14 +36,12 @@ class _Status(NamedTuple):
 
 
 class ImportPages:
-    """Handlers of this page."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/lists/{upload}", "columns", Scope.WRITE)
     async def columns(self, visitor: Visitor) -> HttpResponse:
-        """The columns with some of their cells, and what each probably is."""
+        """Show the columns with sample cells and suggested fields."""
         return await self._columns(visitor)
 
     @console_form("/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
@@ -51,22 +49,22 @@ class ImportPages:
         """Make a preview with the chosen columns."""
         event = visitor.event_id
         upload = quote(visitor.call.params["upload"])
-        chosen = {name.removeprefix("column."): field for name, field in fields.items()
+        mapping = {name.removeprefix("column."): field for name, field in fields.items()
                   if name.startswith("column.") and field}  # fmt: skip
-        for column, field in chosen.items():
+        for column, field in mapping.items():
             if field == _KEEP:
                 name = fields.get(f"heading.{column}") or column
-                chosen[column] = f"{_KEEP}.{name[:_KEY_MAX_CHARS]}"
+                mapping[column] = f"{_KEEP}.{name[:_KEY_MAX_CHARS]}"
         body: dict[str, Any] = {
-            "columns": chosen, "category": fields.get("category", ""), "again": bool(fields.get("again")),
+            "columns": mapping, "category": fields.get("category", ""), "again": bool(fields.get("again")),
             "incomplete": bool(fields.get("incomplete")),
         }  # fmt: skip
         if fields.get("dates"):
             body["dates"] = fields["dates"]
         if fields.get("arrangement"):
             body["arrangement"] = fields["arrangement"]
-        seen = await _upload(visitor)
-        ticket_column, statuses = _column(seen, fields, "categories"), _statuses(seen, fields)
+        uploaded = await _upload(visitor)
+        ticket_column, statuses = _column(uploaded, fields, "categories"), _statuses(uploaded, fields)
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
             return await self._columns(visitor, fields)  # the page has not asked for these statuses yet
         if mapped := _mapped_statuses(statuses, fields):
@@ -132,7 +130,7 @@ def _unknown_tickets(column: SeenColumn | None) -> dict[str, str]:
 
 
 def _statuses(upload: UploadOut, fields: Fields) -> dict[str, _Status]:
-    """By the form field that maps each."""
+    """Return the values of the status column, keyed by the form field that maps each value."""
     column = _column(upload, fields, "status")
     if column is None:
         return {}
@@ -153,7 +151,7 @@ def _mapped_statuses(statuses: dict[str, _Status], fields: Fields) -> dict[str, 
 
 
 def _meanings(visitor: Visitor, event: EventOut, upload: UploadOut) -> dict[str, str]:
-    """The names of all that a column can be."""
+    """Return the labels of all fields to which a column can be mapped."""
     words = visitor.text["columns"]
     labels = {
         f"answers.{question.key}": text_of(question.label, visitor) for question in event.form.questions

@@ -1,4 +1,4 @@
-"""The dialog to import and export people. Its form also takes a bank's file."""
+"""The dialog for importing and exporting attendees. Its form also accepts a bank statement."""
 
 from __future__ import annotations
 
@@ -27,27 +27,26 @@ class FilePages:
 
     @console_page("GET", "/events/{event}/files", "files", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """What can be uploaded and downloaded."""
         return await self._page(visitor)
 
     @console_page("GET", "/events/{event}/export", "exportFile", Scope.READ)
     async def export(self, visitor: Visitor) -> Sendable:
         """A file with the people that the filters select."""
-        event, given = visitor.event_id, visitor.query
-        query = {name: given[name] for name in _EXPORTS if given.get(name)}
+        event, parameters = visitor.event_id, visitor.query
+        query = {name: parameters[name] for name in _EXPORTS if parameters.get(name)}
         return await visitor.api.send("GET", f"/v1/events/{event}/export", query=query)
 
     @console_page("POST", "/events/{event}/files", "uploadFile", Scope.WRITE)
     async def upload(self, visitor: Visitor) -> HttpResponse:
-        """Take a list of people, or record the payments in a bank's file."""
-        sent = await read_upload(visitor)
+        """Upload an attendee list, or import a bank statement."""
+        submitted = await read_upload(visitor)
         event = visitor.event_id
-        if not sent.content:
+        if not submitted.content:
             return await self._page(visitor, fault=visitor.text["files"]["missing"])
         try:
-            if sent.fields.get("kind") == "payments":
-                return await import_statement(visitor, sent)
-            upload = await post_file(visitor, UploadOut, f"/v1/events/{event}/uploads", sent)
+            if submitted.fields.get("kind") == "payments":
+                return await import_statement(visitor, submitted)
+            upload = await post_file(visitor, UploadOut, f"/v1/events/{event}/uploads", submitted)
             return visitor.go(f"/console/events/{event}/lists/{upload.id}")
         except Problem as problem:
             return await self._page(visitor, problem)

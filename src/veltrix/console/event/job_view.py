@@ -1,4 +1,4 @@
-"""What the pages of jobs show about each kind of job."""
+"""View models for the pages of background jobs. `job.order` holds a job's parameters."""
 
 from __future__ import annotations
 
@@ -29,8 +29,11 @@ _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "w
 
 @dataclass(frozen=True, slots=True)
 class JobKind:
-    """`planned` is the result of a preview's rows that need no attention; empty if the kind has no report.
-    `reads_file`: its rows come from a file, and mails to its people are optional."""
+    """How a kind of job is displayed.
+
+    `planned` is the result code of preview rows that need no attention; empty if there is no report.
+    `reads_file` means that the rows come from a file, and mailing the people in it is optional.
+    """
 
     planned: str = ""
     reads_file: bool = False
@@ -47,8 +50,11 @@ JOB_KINDS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class JobView:
-    """`notable` are the rows that need attention, `planned` the others of a preview. `begin` is the label of
-    the button that starts the job, if it would change anything."""
+    """The content of a job's page.
+
+    `notable` rows need attention; `planned` are the remaining rows of a preview. `begin` is the start
+    button's label, empty if the job would change nothing.
+    """
 
     kind: JobKind
     title: str
@@ -68,11 +74,11 @@ def kind_of(job: JobOut) -> JobKind:
 
 
 def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
-    order, text = job.order, visitor.text
-    name = text["bulk"].get(order.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
-    category = titles_of(visitor, event).get(order.get("category", "")) if "action" in order else ""
-    percent = order.get("percent") and f"{order['percent']}\N{NO-BREAK SPACE}%"
-    return " · ".join(filter(None, (name, order.get("tag") or percent or category)))
+    params, text = job.order, visitor.text
+    name = text["bulk"].get(params.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
+    ticket_type = titles_of(visitor, event).get(params.get("category", "")) if "action" in params else ""
+    percent = params.get("percent") and f"{params['percent']}\N{NO-BREAK SPACE}%"
+    return " · ".join(filter(None, (name, params.get("tag") or percent or ticket_type)))
 
 
 def job_status(visitor: Visitor, job: JobOut) -> Badge:
@@ -123,27 +129,29 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
 
 
 def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[str]:
-    """What a bulk action will do, in sentences."""
-    words, ending, order = visitor.text["bulk"], visitor.text["end_tickets"], job.order
+    """Yield sentences that describe the effects of a bulk action."""
+    words, ending, params = visitor.text["bulk"], visitor.text["end_tickets"], job.order
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
     if job.seats:
         yield words["seats"].format(count=job.seats)
-    if job.total and order["action"] not in _SILENT:
+    if job.total and params["action"] not in _SILENT:
         yield visitor.promise(words["mailed"])
     keeps_rest = (
-        "from_day" in order
-        or "unused" in order
-        or (order["action"] == Action.RETURN_PART and event.status == "cancelled")
+        "from_day" in params
+        or "unused" in params
+        or (params["action"] == Action.RETURN_PART and event.status == "cancelled")
     )
-    if job.total and (hint := words["hints"].get("return_part_cancelled" if keeps_rest else order["action"])):
+    if job.total and (
+        hint := words["hints"].get("return_part_cancelled" if keeps_rest else params["action"])
+    ):
         yield hint
-    if order.get("category") and job.total:
+    if params.get("category") and job.total:
         amounts.insert(0, (ending["give_back"], job.give_back_minor))
         if not job.give_back_minor:
             yield ending["no_money"]
-        if order.get("message"):
+        if params.get("message"):
             yield ending["written"]
-    elif order["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
+    elif params["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
         amounts.insert(0, (words["goes_back"], job.give_back_minor))
     for text, minor in amounts:
         if minor:

@@ -1,4 +1,4 @@
-"""The pages of background work: bulk actions, downloads, and what became of them."""
+"""Pages for background jobs: bulk actions, exports and their results."""
 
 from __future__ import annotations
 
@@ -30,15 +30,15 @@ _MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART, Action.RELEASE
 
 
 class JobPages:
-    """Handlers of these pages."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/actions", "bulkAction", Scope.WRITE)
     async def choose(self, visitor: Visitor) -> HttpResponse:
-        """What to do with everybody whom the address selects. It may name an action to begin with, or
-        `end_tickets` for the kinds of tickets that can be ended."""
+        """Offer bulk actions for the people selected by the query string.
+
+        `action` preselects one; `end_tickets` instead lists the ticket types that can be discontinued.
+        """
         return await self._choose(visitor, {"action": visitor.query.get("action", "")})
 
     @console_form("/events/{event}/actions", "previewBulkAction", Scope.WRITE)
@@ -95,7 +95,7 @@ class JobPages:
 
     @console_form("/events/{event}/exports", "startExport", Scope.READ)
     async def export(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make a file of everybody whom the address selects. A small one is downloaded at once."""
+        """Export the people selected by the query string. A small file is downloaded immediately."""
         event = visitor.event_id
         status = {"status": fields["status"]} if fields.get("status") else {}
         body = {
@@ -110,7 +110,7 @@ class JobPages:
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
     async def job(self, visitor: Visitor) -> HttpResponse:
-        """A preview, the progress, or the result."""
+        """Show a job's preview, progress or result."""
         event = await read_event(visitor)
         job = await visitor.api.read(JobOut, f"/v1/jobs/{quote(visitor.call.params['job'])}")
         if job.event not in (None, event.id):
@@ -121,7 +121,7 @@ class JobPages:
 
     @console_form("/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Begin or stop the work."""
+        """Start or stop a job."""
         path = f"/v1/jobs/{quote(visitor.call.params['job'])}"
         if fields.get("action") == "begin":
             is_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
@@ -134,11 +134,11 @@ class JobPages:
 
     @console_page("GET", "/events/{event}/jobs/{job}/file", "jobFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
-        """The file that was made."""
+        """Download the job's output file."""
         return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.call.params['job'])}/file")
 
     @console_page("GET", "/events/{event}/jobs/{job}/report", "jobReport", Scope.READ)
     async def report(self, visitor: Visitor) -> Sendable:
-        """What became of everybody, as a file for spreadsheet programs."""
+        """Download the job's per-person results as a spreadsheet."""
         path = f"/v1/jobs/{quote(visitor.call.params['job'])}/report"
         return await visitor.api.send("GET", path, query={"format": "xlsx"})

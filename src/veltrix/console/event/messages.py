@@ -1,4 +1,4 @@
-"""The pages of an event's messages: the list, writing with a preview, and how a message is doing."""
+"""Pages to list, write, preview and track the messages that an organizer mails to attendees."""
 
 from __future__ import annotations
 
@@ -57,8 +57,6 @@ class MessageSummary:
 
 
 class MessagePages:
-    """Handlers of the pages of messages."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -98,8 +96,7 @@ class MessagePages:
 
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
-        """An empty message, or a copy of the one to send `again`. The address may choose the group, as that
-        of the list of people does."""
+        """Show an empty form, or a copy of the message named by `again`. The query may select recipients."""
         event, selection = await read_event(visitor), selection_of(visitor)
         if original := visitor.query.get("again"):
             view = await visitor.api.read(
@@ -119,7 +116,7 @@ class MessagePages:
 
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
     async def one(self, visitor: Visitor) -> HttpResponse:
-        """A message: the form while it can be changed, then how its mails are doing."""
+        """Show a message's form while it is editable, otherwise its delivery status."""
         event, view = await read_event(visitor), await visitor.api.read(MessageView, _path(visitor))
         status = _status(view.message)
         if status in _OPEN and visitor.api.may(Scope.WRITE):
@@ -186,14 +183,14 @@ async def _form(
     *,
     message: MessageOut | None = None,
 ) -> HttpResponse:
-    """The form, with the size of the group and a preview; after "Send", the question."""
+    """Render the form with the recipient count and a preview or, after "Send", the confirmation."""
     body, languages = body_of(visitor, fields, event), languages_of(visitor, event)
     people, preview = RegistrationPage([], None, 0, complete=True), None
     try:
         people = await search(visitor, everybody(event) | body["to"], _SHOWN)
         preview = await _preview(visitor, event, body["texts"], fields)
-    except Problem as refused:
-        problem = problem or refused
+    except Problem as error:
+        problem = problem or error
     faults = _by_field(visitor.faults(problem))
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
@@ -253,7 +250,7 @@ async def _question(
 
 
 async def _count_in_series(visitor: Visitor, event: EventOut, body: dict[str, Any]) -> int:
-    """The count does not depend on the text, which may be unfinished."""
+    """Count the recipients in a series, using placeholder text because the message may be unfinished."""
     request = {"texts": {"en": {"subject": "-", "text": "-"}}, "to": body["to"], "dates": body["dates"]}
     path = f"/v1/events/{event.id}/message-preview"
     return (await visitor.api.call(MessagePreview, "POST", path, request)).registrations
@@ -262,7 +259,7 @@ async def _count_in_series(visitor: Visitor, event: EventOut, body: dict[str, An
 async def _preview(
     visitor: Visitor, event: EventOut, written: dict[str, Fields], fields: Fields
 ) -> MessagePreview | None:
-    """None until there is a subject and a text."""
+    """Preview the message; None until it has a subject and a text."""
     if not written or not all(all(words.values()) for words in written.values()):
         return None
     body = {"texts": written, "registration": fields.get("as") or None, "earlier": earlier_in(fields)}
@@ -270,7 +267,7 @@ async def _preview(
 
 
 async def _recipients(visitor: Visitor, event: EventOut, selection: Fields, people: RegistrationPage) -> str:
-    """A few selected people are named."""
+    """Describe the recipients, by name if only a few were selected."""
     if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED:
         return ", ".join(order.contact.name for order in people.items if order.contact)
     return await describe(visitor, event, selection)
@@ -299,7 +296,7 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
 
 
 def fields_of(message: MessageOut, event: EventOut) -> Fields:
-    """The fields of the form as a message has them."""
+    """Convert a message to form fields."""
     fields = {**message.to, "guests": "1" if message.guests else ""} | fields_of_earlier(message.earlier)
     fields |= {"pinned": "1" if message.pinned else "", "dates": message.dates or ""}
     for locale, words in message.texts.items():
@@ -317,7 +314,7 @@ def fields_of(message: MessageOut, event: EventOut) -> Fields:
 
 
 def _status(message: MessageOut) -> str:
-    """A message that is sent now is on its way, also before the first mail."""
+    """Return the status to display. A message scheduled for now already counts as sending."""
     is_due = message.status == "scheduled" and message.send is not None and message.send.when == "now"
     return "sending" if is_due else message.status
 

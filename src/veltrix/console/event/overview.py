@@ -1,4 +1,4 @@
-"""The overview of an event: what was sold, what came in, and what needs somebody; and the view for a rush."""
+"""An event's overview page (sales, revenue and tasks), its status actions and the live view."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"
 _ARCHIVING: Final = {"archive": True, "restore": False}
 _BESIDE: Final = "veltrix_beside"
-"""Cookie of one event's pages with the event that it is compared with."""
+"""Per-event cookie that stores the event chosen for comparison."""
 _NONE: Final = "none"
 _BESIDE_S: Final = 365 * 86_400
 _DAY_H: Final = 24
@@ -56,8 +56,11 @@ _PATIENCE_S: Final = 0.7
 
 
 class Sold(NamedTuple):
-    """A ticket's line. `most` is its `seat_limit`, or 0 if it has none. `category` filters People,
-    which takes only one: it is empty for a ticket with several prices."""
+    """The sales of one ticket type.
+
+    `most` is its `seat_limit`, or 0. `category` is the filter for the People tab; it is empty if there are
+    price steps, because the filter takes only one key.
+    """
 
     category: str
     title: str
@@ -75,15 +78,15 @@ class OverviewPages:
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
     async def overview(self, visitor: Visitor) -> HttpResponse:
-        """How an event is doing, beside an earlier one if there is one like it or one was chosen."""
+        """Show an event's sales, compared with a similar or chosen earlier event."""
         return await self._overview(visitor)
 
     @console_page("GET", "/events/{event}/live", "liveView", Scope.READ)
     async def live(self, visitor: Visitor) -> HttpResponse:
         """Large numbers for the minutes after the sale opens."""
         event = await read_event(visitor)
-        seats, room = await _seats(visitor, event)
-        return visitor.page("live.html", event=event, seats=seats, room=room)
+        seats, occupancy = await _seats(visitor, event)
+        return visitor.page("live.html", event=event, seats=seats, room=occupancy)
 
     @console_form("/events/{event}", "eventAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -96,14 +99,14 @@ class OverviewPages:
         if action not in _ACTIONS:
             raise Problem("not_found")
         if not confirmed(fields):
-            shown = await read_event(visitor)
-            if action == "open" and shown.status == "draft" and (is_paid(shown) or shown.draw):
+            current = await read_event(visitor)
+            if action == "open" and current.status == "draft" and (is_paid(current) or current.draw):
                 return visitor.go(f"/console/events/{event}/opening")
             if action == "cancel":
-                if shown.status == "ended" and not await self._can_cancel_ended(event):
+                if current.status == "ended" and not await self._can_cancel_ended(event):
                     return await self._overview(visitor, Problem("event_ended"))
-                return await _ask_to_cancel(visitor, shown, fields, self.console.clock.now_ms())
-            return ask(visitor, shown, fields, f"{action}_event", await people_of(visitor, shown))
+                return await _ask_to_cancel(visitor, current, fields, self.console.clock.now_ms())
+            return ask(visitor, current, fields, f"{action}_event", await people_of(visitor, current))
         with on_problem(self._overview, visitor):
             if action == "delete":
                 await visitor.api.delete(f"/v1/events/{event}", key=fields["key"])
@@ -141,47 +144,49 @@ class OverviewPages:
             return visitor.page(
                 "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
             )
-        (seats, room), totals = await _seats(visitor, event), await self._totals(visitor, event)
+        (seats, occupancy), totals = await _seats(visitor, event), await self._totals(visitor, event)
         stored = (await self._event_cache.latest(event.id)).event
-        ours = curve_of(event, totals.hours if totals else [])
+        curve = curve_of(event, totals.hours if totals else [])
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
-        beside, yesterday = _beside(visitor, event, choices), visitor.fmt.now_ms // HOUR_MS - _DAY_H
-        answer = visitor.page(
+        compared, yesterday = _beside(visitor, event, choices), visitor.fmt.now_ms // HOUR_MS - _DAY_H
+        response = visitor.page(
             "event.html",
             problem,
             event=event,
             seats=seats,
-            room=room,
+            room=occupancy,
             totals=totals,
             sold=_sold(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,
             draw=draw_card(visitor, event, stored, totals),
-            lately=sum(count for hour, count in ours.hours.items() if hour > yesterday),
+            lately=sum(count for hour, count in curve.hours.items() if hour > yesterday),
             tasks=await event_task_lines(visitor, event) if totals else [],
             invited=await read_invited(visitor, event) if totals and event.invited_only else None,
             answers=await short_answers(visitor, event) if totals else None,
             choices={choice.id: _label(visitor, event, choice) for choice in choices},
-            beside=beside and beside.id,
-            chart=await _chart(visitor, event, ours, beside),
+            beside=compared and compared.id,
+            chart=await _chart(visitor, event, curve, compared),
         )
         if "beside" in visitor.query:
-            value, page = _NONE if beside is None else beside.id, f"/console/events/{event.id}"
-            answer.headers.append(self.console.cookie(_BESIDE, value, _BESIDE_S, path=page))
-        return answer
+            value, page = _NONE if compared is None else compared.id, f"/console/events/{event.id}"
+            response.headers.append(self.console.cookie(_BESIDE, value, _BESIDE_S, path=page))
+        return response
 
     async def _totals(self, visitor: Visitor, event: EventOut) -> EventSummary | None:
-        """The event's summary; None if it takes long, such as after a start. The page is then loaded again
-        until everybody is counted."""
+        """Return the event's summary, or None if it is not ready in time, such as after a restart.
 
-        def counted(task: asyncio.Task[EventSummary]) -> None:
+        The computation continues in the background, and the page reloads until it is complete.
+        """
+
+        def on_done(task: asyncio.Task[EventSummary]) -> None:
             self._counting.discard(task)
             if not task.cancelled():
-                task.exception()  # the next look tells it, if it lasts
+                task.exception()  # a persistent error surfaces on the next request
 
         counting = asyncio.create_task(summary_of(visitor, event.id))
         self._counting.add(counting)
-        counting.add_done_callback(counted)
+        counting.add_done_callback(on_done)
         done, _ = await asyncio.wait([counting], timeout=_PATIENCE_S)
         totals = counting.result() if done else None
         return totals if totals and totals.complete else None
@@ -204,15 +209,15 @@ def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]
         sold = {row.category for row in counts if row.taken} or {last.key}
         prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold)
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
-        most = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
+        limit = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
         title = _programme_titles(visitor, event, ticket) or titles[ticket.key]
-        taken, waiting, most = (seats // ticket.seat_count for seats in (taken, waiting, most))
-        lines.append(Sold("" if ticket.steps else ticket.key, title, price, taken, waiting, most))
+        taken, waiting, limit = (seats // ticket.seat_count for seats in (taken, waiting, limit))
+        lines.append(Sold("" if ticket.steps else ticket.key, title, price, taken, waiting, limit))
     return lines
 
 
 def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketType) -> str:
-    """An extra with time slots is known by the names of its programme items, as on tickets."""
+    """Return the programme item names of an extra with time slots, as printed on tickets."""
     if not ticket.is_extra:
         return ""
     items = (item for item in event.programme if item.slots and ticket.key in item.slots.categories)
@@ -226,16 +231,16 @@ def _waiting(event: EventOut, totals: EventSummary) -> int:
     return sum(row.waiting for row in totals.tickets if row.category in tickets)
 
 
-async def _chart(visitor: Visitor, event: EventOut, ours: Curve, beside: EventOut | None) -> Chart | None:
-    theirs = None
-    if beside is not None and ours.hours:
-        totals = await visitor.api.read(EventSummary, f"/v1/events/{beside.id}/summary")
-        theirs = curve_of(beside, totals.hours) if totals.complete else None
-    return chart_of(ours, theirs, event.time_zone, visitor.fmt)
+async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: EventOut | None) -> Chart | None:
+    compared_curve = None
+    if compared is not None and curve.hours:
+        totals = await visitor.api.read(EventSummary, f"/v1/events/{compared.id}/summary")
+        compared_curve = curve_of(compared, totals.hours) if totals.complete else None
+    return chart_of(curve, compared_curve, event.time_zone, visitor.fmt)
 
 
 async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_ms: int) -> HttpResponse:
-    """The question before a cancellation, with the money that goes back then, and what is not sent."""
+    """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically."""
     path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_date(event) else "cancel_event"
     people = await people_of(visitor, event)
     sums = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
@@ -301,7 +306,7 @@ def _is_promised(event: EventOut, now_ms: int) -> bool:
 
 
 def _is_date(event: EventOut) -> bool:
-    """Whether it is a date of a series, and not the sale of cards for its dates."""
+    """Whether the event is an occurrence of a series, rather than the event that sells its passes."""
     return bool(event.series) and not event.categories[0].card
 
 
@@ -320,7 +325,7 @@ def _name_of(event: EventOut, visitor: Visitor) -> str:
 
 
 def _label(visitor: Visitor, event: EventOut, other: EventOut) -> str:
-    """What tells an earlier event from this one: its name, or else its start."""
+    """Label an earlier event by its title or, if the titles are equal, by its start."""
     if other.title != event.title:
         return text_of(other.title, visitor)
     return visitor.fmt.when(other.start_time, other.time_zone, short=True)

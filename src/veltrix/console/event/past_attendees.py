@@ -1,4 +1,4 @@
-"""People of earlier events in the form of a message, and the question that asks them when they register."""
+"""Support for messaging the attendees of earlier events, and the consent question that permits it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class NewsPages:
 
     @console_form("/events/{event}/messages/news", "askForNews", Scope.WRITE)
     async def ask(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
-        """Ask everybody who registers from now on."""
+        """Add the news consent question to the registration form."""
         event = await read_event(visitor)
         if not asks_for_news(event):
             form = event.form
@@ -37,7 +37,7 @@ class NewsPages:
 
 
 def asks_for_news(event: EventOut) -> bool:
-    """Whether an event asks people whether they want to hear about others."""
+    """Whether the registration form asks for consent to news about other events."""
     return any(question.key == NEWS_QUESTION for question in event.form.questions)
 
 

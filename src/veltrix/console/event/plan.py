@@ -1,4 +1,4 @@
-"""The page "Will it hold?": the prediction of an event's on-sale."""
+"""The "Will it hold?" page, which predicts how the server will cope when an event goes on sale."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class PlanPages:
 
     @console_page("GET", "/events/{event}/plan", "plan", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """`arrival` is a number of seconds, or the id of an earlier event."""
+        """Show the prediction. `arrival` is the rush's duration in seconds, or the id of an earlier event."""
         event, query = await read_event(visitor), visitor.query
         words, fmt = visitor.text["plan"], visitor.fmt
         fields = {

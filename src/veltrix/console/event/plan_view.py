@@ -1,4 +1,4 @@
-"""The sentences, table and chart of a prediction."""
+"""Presents the load prediction for an on-sale rush as sentences, a table and a chart."""
 
 from __future__ import annotations
 
@@ -76,12 +76,12 @@ class PlanWords:
         )
 
     def duration(self, seconds: float, unit: str = "") -> str:
-        """`45 seconds` or `3 hours`, rounded up."""
+        """Format a duration rounded up, such as "45 seconds"."""
         unit = unit or _unit_of(seconds)
         return str(self._words["duration"][unit].format(count=max(1, math.ceil(seconds / _UNITS_S[unit]))))
 
     def span(self, seconds: Estimate) -> str:
-        """`100 to 120 seconds`, rounded outwards."""
+        """Format an estimate rounded outwards, such as "100 to 120 seconds"."""
         low = math.floor(seconds.low / _UNITS_S[_unit_of(seconds.high)])
         return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
 
@@ -106,7 +106,7 @@ class PlanWords:
         return answer, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
     def _rough(self, count: float) -> str:
-        """With two significant digits."""
+        """Format a count with two significant digits."""
         return self._fmt.count(round(round(count), 2 - len(str(round(count)))))
 
     def _rows(self, prediction: PredictionOut, seats: int) -> Iterator[tuple[str, str]]:
@@ -138,7 +138,7 @@ class PlanWords:
         return str(self._words["cluster_failure"].format(process=process, node=node))
 
     def _durations(self, *times_s: float) -> list[str]:
-        """All in the unit that suits the shortest."""
+        """Format durations in the unit that suits the shortest."""
         return [self.duration(seconds, _unit_of(min(times_s))) for seconds in times_s]
 
     def _title(self, change: PlanChange) -> str:
@@ -152,7 +152,7 @@ class PlanWords:
         return f"{effect.format(before=before, after=after)}{then}"
 
     def _draw_effect(self, prediction: PredictionOut) -> str:
-        """Empty unless a draw is suggested."""
+        """Describe the effect of a draw; empty unless one is suggested."""
         if (draw := prediction.with_draw) is None:
             return ""
         before, after = map(self.duration, (prediction.longest_wait_s.likely, draw.longest_wait_s))
@@ -165,7 +165,7 @@ class PlanWords:
         return " ".join(sentences)
 
     def _chart(self, prediction: PredictionOut) -> QueueChart | None:
-        """None if nobody waits."""
+        """Build the queue chart; None if nobody has to wait."""
         curve, words = prediction.curve, self._words
         if not prediction.bottleneck or not (peak := max(curve.waiting)):
             return None

@@ -47,7 +47,7 @@ _TEXTS: Final = {
 }
 _COLOUR: Final = "colour."
 _COLOURS: Final = ("#c2410c", "#1d4ed8", "#15803d", "#7e22ce", "#b45309", "#0e7490", "#be123c", "#4d7c0f")
-"""What tickets begin with."""
+"""Default badge colours for ticket types."""
 
 
 class PrintPages:
@@ -58,7 +58,7 @@ class PrintPages:
 
     @console_page("GET", "/events/{event}/print", "print", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """One of the three kinds. A group of people may be given as in the list of people."""
+        """Show the editor for badges, certificates or lists. The query may select a group of people."""
         kind = _kind(visitor.query)
         event = await read_event(visitor)
         return await self._page(visitor, event, kind, _fields(visitor, event, kind, await _design(visitor)))
@@ -82,22 +82,25 @@ class PrintPages:
         if action != "print":
             return visitor.go(f"{page}?{urlencode({'kind': kind, **group})}", "saved")
         file = _FILE_OF[kind]
-        wanted = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
-        query = {name: text for name, text in {**group, **wanted}.items() if name in _FILES[file]}
+        options = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
+        query = {name: text for name, text in {**group, **options}.items() if name in _FILES[file]}
         return visitor.go(f"{page}/{file}?{urlencode(query)}")
 
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
-        """A PDF, or a picture of the design that the query has."""
-        name, given = visitor.call.params["name"], visitor.query
+        """Return a PDF, or a preview image of the design in the query string."""
+        name, parameters = visitor.call.params["name"], visitor.query
         base = f"/v1/events/{visitor.event_id}"
         if name == "preview":
-            kind = _kind(given)
-            body = {"kind": kind, "design": {kind: _part(visitor, await read_event(visitor), kind, given)}}
+            kind = _kind(parameters)
+            body = {
+                "kind": kind,
+                "design": {kind: _part(visitor, await read_event(visitor), kind, parameters)},
+            }
             return await visitor.api.send("POST", f"{base}/print-preview", msgspec.json.encode(body))
         if name not in _FILES:
             raise Problem("not_found")
-        query = {param: given[param] for param in _FILES[name] if given.get(param)}
+        query = {param: parameters[param] for param in _FILES[name] if parameters.get(param)}
         try:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
         except Problem as problem:
@@ -111,9 +114,9 @@ class PrintPages:
         visitor: Visitor, event: EventOut, kind: str, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         faults = visitor.faults(problem)
-        group, given = selection_of(visitor), visitor.query
+        group, parameters = selection_of(visitor), visitor.query
         page = f"/console/events/{event.id}/print"
-        shown = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
+        design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
             "print.html",
             problem,
@@ -132,9 +135,9 @@ class PrintPages:
                 Link(label, f"{page}?{urlencode({'kind': name, **group})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()
             ],
-            chosen=fields.get("category") or given.get("category", ""),
+            chosen=fields.get("category") or parameters.get("category", ""),
             labels=_label_options(visitor),
-            preview=urlencode(shown | {"kind": kind}),
+            preview=urlencode(design_fields | {"kind": kind}),
             general=not visitor.member.events,
         )
 
@@ -150,8 +153,7 @@ def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
 
 
 def _usual(visitor: Visitor, event: EventOut) -> Fields:
-    """The texts of certificates that nobody changed. A design has them empty: then they follow the reader's
-    language."""
+    """Return the default certificate texts. Designs store them as empty, to follow the reader's language."""
     words = visitor.text["certificates"]
     return {"heading": words["heading"], "text": words["text" if event.venue else "text_without_place"]}
 
@@ -165,25 +167,27 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
         fields |= {name: fields[name] or text for name, text in _usual(visitor, event).items()}
     if kind == "badges":
         labels = design.badges.labels
-        known = labels in LABEL_SHEETS or labels in _SINGLE
-        fields["labels"] = labels if known else _OWN
+        is_preset = labels in LABEL_SHEETS or labels in _SINGLE
+        fields["labels"] = labels if is_preset else _OWN
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if design.badges.colours else ""
-        usual = dict(zip(_tickets(event), _COLOURS * len(event.categories), strict=False))
-        fields |= {f"{_COLOUR}{key}": colour for key, colour in (usual | design.badges.colours).items()}
+        default_colours = dict(zip(_tickets(event), _COLOURS * len(event.categories), strict=False))
+        fields |= {
+            f"{_COLOUR}{key}": colour for key, colour in (default_colours | design.badges.colours).items()
+        }
     return fields
 
 
 def _part(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
-    """One kind of a design, from the form's fields."""
+    """Parse the form into the design for `kind`."""
     part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXTS[kind]}
     part |= {name: bool(fields.get(name)) for name in _SWITCHES[kind]}
     if kind == "certificates":
         part |= {name: "" for name, text in _usual(visitor, event).items() if part[name] == text}
     if kind == "badges":
         labels = fields.get("labels", "")
-        own = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
-        part["labels"] = own if labels == _OWN else labels
+        custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
+        part["labels"] = custom_size if labels == _OWN else labels
         part["colours"] = {
             key: fields[f"{_COLOUR}{key}"].lower()
             for key in _tickets(event)
@@ -192,13 +196,13 @@ def _part(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[
     return part
 
 
-def _kind(given: Fields) -> str:
-    kind = given.get("kind", "")
+def _kind(parameters: Fields) -> str:
+    kind = parameters.get("kind", "")
     return kind if kind in _FILE_OF else "badges"
 
 
 def _tickets(event: EventOut) -> list[str]:
-    """The keys of the tickets that are no add-ons."""
+    """Return the keys of the ticket types that admit people."""
     return [ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people]
 
 

@@ -25,7 +25,7 @@ _FILTER_MAX_CHARS: Final = 200
 
 
 class AnswerLine(NamedTuple):
-    """`href` lists the people who gave the answer; empty if it is too long to filter by."""
+    """An answer and its count. `href` lists the people who gave it; empty if it is too long for a filter."""
 
     label: str
     href: str
@@ -47,12 +47,12 @@ class ReportPages:
     async def page(self, visitor: Visitor) -> HttpResponse:
         """All counts, or those of people with one ticket or add-on. `question` and `print` open dialogs."""
         event, query = await read_event(visitor), visitor.query
-        path, chosen, problem = f"/v1/events/{event.id}/report", query.get("category", ""), None
+        path, ticket_type, problem = f"/v1/events/{event.id}/report", query.get("category", ""), None
         try:
-            report = await visitor.api.read(Report, path, category=chosen)
-        except Problem as refused:
-            report, problem, chosen = await visitor.api.read(Report, path), refused, ""
-        values: dict[str, Any] = {"event": event, "chosen": chosen}
+            report = await visitor.api.read(Report, path, category=ticket_type)
+        except Problem as error:
+            report, problem, ticket_type = await visitor.api.read(Report, path), error, ""
+        values: dict[str, Any] = {"event": event, "chosen": ticket_type}
         if "print" in query:
             listed = [question.question for question in report.questions if question.kind in _LISTED]
             return visitor.page("print_answers.html", questions=report.questions, listed=listed, **values)
@@ -76,11 +76,11 @@ class ReportPages:
     @console_page("GET", "/events/{event}/reports/{name}", "reportFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """The report as a spreadsheet, or some of its answers as PDF."""
-        name, given = visitor.call.params["name"], visitor.query
+        name, parameters = visitor.call.params["name"], visitor.query
         if name not in _FILES:
             raise Problem("not_found")
-        query = {"category": given["category"]} if given.get("category") else {}
-        if questions := [field.removeprefix(_ASKED) for field in given if field.startswith(_ASKED)]:
+        query = {"category": parameters["category"]} if parameters.get("category") else {}
+        if questions := [field.removeprefix(_ASKED) for field in parameters if field.startswith(_ASKED)]:
             query["questions"] = ",".join(questions)
         path = f"/v1/events/{visitor.event_id}/{_FILES[name]}"
         return await visitor.api.send("GET", path, query=query)
@@ -92,8 +92,8 @@ async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
         return None
     for question in (await visitor.api.read(Report, f"/v1/events/{event.id}/report")).questions:
         if question.kind in _CHOSEN and question.answered.places:
-            given = [answer for answer in question.answers if answer.places][:_SHORT]
-            return Answers(question, [_line(event, question, answer, "") for answer in given])
+            answers = [answer for answer in question.answers if answer.places][:_SHORT]
+            return Answers(question, [_line(event, question, answer, "") for answer in answers])
     return None
 
 
@@ -110,7 +110,7 @@ def _answers(visitor: Visitor, event: EventOut, question: QuestionTotals, most: 
 
 
 def _line(event: EventOut, question: QuestionTotals, answer: AnswerTotal, detail: str) -> AnswerLine:
-    asked = f"{question.question}:{answer.answer}"
-    query = urlencode({"answer": asked, "status": "confirmed,held,waitlisted"})
-    href = f"/console/events/{event.id}/people?{query}" if len(asked) <= _FILTER_MAX_CHARS else ""
+    answer_filter = f"{question.question}:{answer.answer}"
+    query = urlencode({"answer": answer_filter, "status": "confirmed,held,waitlisted"})
+    href = f"/console/events/{event.id}/people?{query}" if len(answer_filter) <= _FILTER_MAX_CHARS else ""
     return AnswerLine(answer.label, href, detail, answer.places)

@@ -1,4 +1,4 @@
-"""The chart of tickets over time, beside those of an earlier event."""
+"""Builds the SVG chart of ticket sales over time, optionally compared with an earlier event."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from veltrix.schemas.events import EventOut
 HOUR_MS: Final = 3_600_000
 _DAY_H: Final = 24
 _PARTS: Final = 3
-"""The axis of time has a label at the ends of so many equal parts."""
+"""The number of intervals between labels on the time axis."""
 _SHORT_H: Final = 3 * _DAY_H
 """Up to this length the axis has times of day."""
 _WIDTH: Final = 600
@@ -24,15 +24,18 @@ _LINES_MAX: Final = 5
 
 
 class Curve(NamedTuple):
-    """The tickets of an event: by the hour in which they came, counted from 1970, and its start."""
+    """An event's tickets sold per hour (counted from the Unix epoch), and its start time."""
 
     hours: dict[int, int]
     starts_ms: int
 
 
 class Chart(NamedTuple):
-    """What the template draws in a box of `width` by `height`. `then` is how many tickets the earlier event
-    had as long before its start as it is now, and `beside` its line; both are empty without one."""
+    """SVG paths and axis labels for a box of `width` by `height`.
+
+    `beside` is the earlier event's line, and `then` its ticket count at the same time before its start. Both
+    are empty without an earlier event.
+    """
 
     line: str
     area: str
@@ -48,33 +51,33 @@ def curve_of(event: EventOut, hours: Sequence[HourTotal]) -> Curve:
     return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours}, _ms(event.start_time))
 
 
-def chart_of(ours: Curve, theirs: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
+def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
     """The chart until now or, beside an earlier event, until the start; None before the first ticket."""
-    if not any(ours.hours.values()):
+    if not any(current.hours.values()):
         return None
-    now, starts = fmt.now_ms // HOUR_MS, ours.starts_ms // HOUR_MS
+    now, starts = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
     shifted = {}
-    if theirs is not None:
-        shift = (ours.starts_ms - theirs.starts_ms) // HOUR_MS
-        shifted = {hour + shift: count for hour, count in theirs.hours.items() if hour + shift <= starts}
-    end = max(starts if shifted else min(now, starts), *ours.hours) + 1
-    first, hours = _span(min([*ours.hours, *shifted]), end, zone)
-    counts = round_scale(max(sum(ours.hours.values()), sum(shifted.values())))
+    if earlier is not None:
+        shift = (current.starts_ms - earlier.starts_ms) // HOUR_MS
+        shifted = {hour + shift: count for hour, count in earlier.hours.items() if hour + shift <= starts}
+    end = max(starts if shifted else min(now, starts), *current.hours) + 1
+    first, hours = _span(min([*current.hours, *shifted]), end, zone)
+    counts = round_scale(max(sum(current.hours.values()), sum(shifted.values())))
 
-    def line(of: dict[int, int], until: int) -> str:
+    def line(tickets_by_hour: dict[int, int], until: int) -> str:
         """A step for each hour with tickets."""
         steps, total = [f"M0 {_HEIGHT}"], 0
-        for hour in sorted(of):
-            total += of[hour]
+        for hour in sorted(tickets_by_hour):
+            total += tickets_by_hour[hour]
             steps.append(
                 f"H{(hour - first) / hours * _WIDTH:.1f}V{_HEIGHT - total / counts[0] * _HEIGHT:.1f}"
             )
         return f"{''.join(steps)}H{(until - first) / hours * _WIDTH:.1f}"
 
-    drawn = line(ours.hours, min(now + 1, end))
+    current_line = line(current.hours, min(now + 1, end))
     return Chart(
-        line=drawn,
-        area=f"{drawn}V{_HEIGHT}Z",
+        line=current_line,
+        area=f"{current_line}V{_HEIGHT}Z",
         beside=line(shifted, end) if shifted else "",
         then=sum(count for hour, count in shifted.items() if hour <= now),
         counts=counts,
@@ -112,11 +115,11 @@ def round_scale(highest: int) -> list[int]:
     return list(range(top, -1, -step))
 
 
-def choices_for(event: EventOut, events: Sequence[EventOut], most: int) -> list[EventOut]:
+def choices_for(event: EventOut, events: Sequence[EventOut], limit: int) -> list[EventOut]:
     """The events that this one can be compared with: earlier ones that were opened, the latest first."""
     starts_ms = _ms(event.start_time)
     earlier = [other for other in events if _ms(other.start_time) < starts_ms and other.status != "draft"]
-    return sorted(earlier, key=lambda other: _ms(other.start_time), reverse=True)[:most]
+    return sorted(earlier, key=lambda other: _ms(other.start_time), reverse=True)[:limit]
 
 
 def _ms(time: str) -> int:

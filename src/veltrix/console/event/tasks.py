@@ -1,4 +1,4 @@
-"""The lines of “Needs you”."""
+"""Builds the "Needs you" list of tasks that require the organizer's attention."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class TaskLine(NamedTuple):
 
 
 def task_line(visitor: Visitor, task: PublicTask) -> TaskLine:
-    """Only those who can solve the task get its link."""
+    """Build a task's line, with a link only if the member's role can resolve the task."""
     label = visitor.text["tasks"][task.kind].get("link")
     path = task.url.removeprefix(visitor.console.settings.current.base_url)
     link = Link(label, path) if label and visitor.member.role in (Role.OWNER, task.role) else None

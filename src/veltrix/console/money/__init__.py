@@ -1,1 +1,1 @@
-"""The provider's account, payments, and files of the bank."""
+"""Pages for payments, refunds, invoices, bank statements and the payment provider account."""

@@ -1,4 +1,4 @@
-"""The pages of the books: an event's online payments, and what each payout consists of."""
+"""Accounting pages: an event's online payments, and the breakdown of the provider's payouts."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class BookPages:
 
     @console_page("GET", "/events/{event}/payments/online", "onlinePayments", Scope.READ)
     async def of_event(self, visitor: Visitor) -> HttpResponse:
-        """Sums, and the payments behind them."""
+        """Show an event's online payments and their totals."""
         event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
         path = f"/v1/events/{event.id}"
         page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_LISTED)
@@ -69,12 +69,12 @@ class BookPages:
 
     @console_page("GET", "/payment-account/payouts/{payout}", "payout", Scope.READ)
     async def payout(self, visitor: Visitor) -> HttpResponse:
-        """What a payout consists of."""
+        """Show the breakdown of a payout."""
         return visitor.page("payout.html", shown=await visitor.api.read(PayoutShown, _path(visitor)))
 
     @console_page("GET", "/payment-account/payouts/{payout}/file", "payoutFile", Scope.READ)
     async def payout_file(self, visitor: Visitor) -> Sendable:
-        """The same as a spreadsheet."""
+        """Download the breakdown of a payout as a spreadsheet."""
         return await visitor.api.send("GET", f"{_path(visitor)}/file", query=_format(visitor))
 
 

@@ -48,8 +48,7 @@ class BankRefundPages:
 
     @console_form("/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make a file, say that the bank has it or returned a refund, discard it, ask for accounts, or
-        say whether unconfirmed refunds were sent."""
+        """Create or discard a transfer file, mark refunds as sent or returned, or request bank details."""
         action, event = fields.get("action", ""), await read_event(visitor)
         with on_problem(_page, visitor):
             if action in _QUESTIONS and not confirmed(fields):
@@ -75,7 +74,7 @@ class BankRefundPages:
 
 
 async def _question(visitor: Visitor, fields: Fields) -> tuple[str, int, str]:
-    """The question's name, how many people get a mail, and how much money it is about."""
+    """Return the confirmation's name, the number of mail recipients and the amount involved."""
     action = fields["action"]
     if action == "ask":
         return "ask_accounts", len(await _without_account(visitor)), ""
@@ -102,9 +101,9 @@ async def _without_account(visitor: Visitor) -> list[str]:
 
 
 async def _ask_for_accounts(visitor: Visitor) -> None:
-    """Ask people to enter their account on their page."""
+    """Mail people a request to enter their bank account on their order page."""
     event = await read_event(visitor)
-    written = {
+    localized = {
         language: {
             name: as_message_template(text)
             for name, text in texts(language, "console")["account_request"].items()
@@ -112,7 +111,7 @@ async def _ask_for_accounts(visitor: Visitor) -> None:
         for language in written_languages(visitor.offered_languages, event.languages)
     }
     people = ",".join(await _without_account(visitor))
-    message = {"to": {"registrations": people}, "texts": written, "guests": False, "send": {"when": "now"}}
+    message = {"to": {"registrations": people}, "texts": localized, "guests": False, "send": {"when": "now"}}
     await visitor.api.post(f"{_event_path(visitor)}/messages", message)
 
 
@@ -177,7 +176,7 @@ async def _chosen_transfer(visitor: Visitor, fields: Fields) -> FileTransfer:
 
 
 def _can_be_asked(refund: TransferRefund) -> bool:
-    """A message goes to a registration's holder. Previous holders are asked in their refund mail."""
+    """Whether to message the holder for bank details. Previous holders are asked in their refund mail."""
     lacks_account = refund.obstacle in ("no_account", "no_name", "own_account")
     return bool(refund.name) and lacks_account and not (refund.previous_holder or refund.unconfirmed)
 

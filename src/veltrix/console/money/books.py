@@ -23,7 +23,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _PAGE: Final = "/console/finances/books"
 _JOBS: Final = 50
-"""Of the latest jobs, the page shows the newest one that wrote books."""
+"""The number of recent jobs searched for the latest accounting export."""
 _MONTHS: Final = 24
 
 
@@ -45,7 +45,9 @@ class MonthlyBookPages:
 
 
 async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
-    """Asks first if bank transfers of the month wait for a decision, or if its statement is missing."""
+    """Start a month's export, after confirmation if transfers are unmatched or the provider's statement is
+    unavailable.
+    """
     month = fields.get("month", "")
     try:
         questions = [] if confirmed(fields) else (await read_questions(visitor)).items
@@ -102,7 +104,7 @@ def _tax_groups(job: JobOut) -> list[tuple[str, list[TaxSum]]]:
 
 
 async def _names(visitor: Visitor, invoices: list[OpenInvoice]) -> dict[str, str | None]:
-    """By registration."""
+    """Return the contact names for the invoices, by registration id."""
     by_event, names = defaultdict[str, list[str]](list), dict[str, str | None]()
     for invoice in invoices:
         by_event[invoice.event].append(invoice.registration)

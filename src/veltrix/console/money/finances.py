@@ -35,7 +35,7 @@ class FinancePages:
 
     @console_page("POST", "/finances", "changeFinances", Scope.WRITE)
     async def submit(self, visitor: Visitor) -> HttpResponse:
-        """Import a bank statement, or answer a question."""
+        """Import a bank statement, or resolve an unmatched payment."""
         if media_type(visitor.call.headers.get(b"content-type", b"")) == "multipart/form-data":
             return await import_statement(visitor, await read_upload(visitor))
         fields = await visitor.form()
@@ -53,9 +53,9 @@ class FinancePages:
 
 def chosen_month(visitor: Visitor) -> date:
     """The first day of the month in the query, or else of the present one."""
-    wanted = visitor.query.get("month", "")
-    if MONTH.fullmatch(wanted):
-        return date.fromisoformat(f"{wanted}-01")
+    month = visitor.query.get("month", "")
+    if MONTH.fullmatch(month):
+        return date.fromisoformat(f"{month}-01")
     return present_month(visitor)
 
 
@@ -63,8 +63,8 @@ def present_month(visitor: Visitor) -> date:
     return datetime.fromtimestamp(visitor.fmt.now_ms / 1000, UTC).date().replace(day=1)
 
 
-async def _page(visitor: Visitor, refused: Fields, problem: Problem | None = None) -> HttpResponse:
-    if dialog := await question_dialog(visitor, refused, problem):
+async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
     first_day, cursor = chosen_month(visitor), visitor.query.get("cursor", "")
     shows_all = "all" in visitor.query

@@ -1,4 +1,4 @@
-"""What stands on all invoices: the first setup, the summary, and a dialog for each of its rows."""
+"""The invoice settings pages: initial setup, summary, and a dialog for each part of the summary."""
 
 from __future__ import annotations
 
@@ -40,9 +40,9 @@ _PARTS: Final = {
 """The fields of each dialog. A form without a part has all fields."""
 _SETUP: Final = (*_PARTS["seller"], "vat_id", "tax_number")
 _VAT_COUNTRIES: Final = {"EL": "GR", "XI": "GB"}
-"""The prefixes of VAT IDs that are no country codes."""
+"""Country codes for the VAT ID prefixes that differ from them."""
 _PROFILES: Final = {"DE": Profile.XRECHNUNG, "FR": Profile.FRANCE}
-"""By the seller's country."""
+"""E-invoice profiles by the seller's country."""
 _ADDRESS: Final = re.compile(r"(?P<street>.+)[,\n]\s*(?P<postal_code>\d{4,5}) (?P<city>[^,\n]+)")
 
 
@@ -57,7 +57,7 @@ class InvoiceSettingPages:
 
     @console_page("GET", "/invoices", "invoices", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
-        """With `part`, a dialog."""
+        """Show the summary, the initial setup, or the dialog named by the `part` parameter."""
         saved, part = await invoice_details(visitor), visitor.query.get("part", "")
         may_save = visitor.api.may(Scope.ADMIN)
         if may_save and saved is None:
@@ -101,7 +101,7 @@ def _country_of(vat_id: str) -> str:
 
 
 async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
-    """What the setup asks about VAT. A rate on all tickets has answered it."""
+    """Return the VAT fields that the setup must ask for, given the ticket types' tax rates."""
     if not await _ticket(visitor, _has_vat, "draft", "open"):
         return ["receipts", "exempt"]
     has_exempt = await _ticket(visitor, _lacks_vat, "draft", "open", "closed")
@@ -115,22 +115,22 @@ async def _form(
     problem: Problem | None = None,
     faults: Fields | None = None,
 ) -> HttpResponse:
-    """The dialog of a part. It is the whole setup if there is none, or if a fault is beyond the part."""
+    """Render a part's dialog, or the full setup if no part is given or other fields have errors."""
     faults = {name: text for name, text in (faults or {}).items() if name in values}
     is_dialog = bool(part) and faults.keys() <= set(_PARTS[part])
     asked = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
-    further = [name for name in dict.fromkeys(asked) if name not in _SETUP]
-    shown, origin = _PARTS[part] if is_dialog else (*_SETUP, *further), origin_of(visitor)
-    known = [values.get(name) for name in ("name", "street", "postal_code", "city")]
-    is_known = all(known) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
+    extra_fields = [name for name in dict.fromkeys(asked) if name not in _SETUP]
+    shown, origin = _PARTS[part] if is_dialog else (*_SETUP, *extra_fields), origin_of(visitor)
+    address_parts = [values.get(name) for name in ("name", "street", "postal_code", "city")]
+    is_known = all(address_parts) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
     return visitor.page(
         "invoice_setting.html" if is_dialog else "invoice_setup.html",
         problem,
         i=document_words(visitor, receipts=bool(values.get("receipts"))),
         part=part,
         shown=shown,
-        further=further,
-        seller="{}, {}, {} {}".format(*known) if is_known else "",
+        further=extra_fields,
+        seller="{}, {}, {} {}".format(*address_parts) if is_known else "",
         action=with_origin(_PAGE, origin),
         back=origin or (_PAGE if is_dialog else "/console/finances"),
         kept={
@@ -146,26 +146,28 @@ async def _form(
 
 def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
     words = visitor.text["invoices"]
-    says, seller = words["summary"], details.seller
+    summary_texts, seller = words["summary"], details.seller
     country = country_names(visitor.language).get(seller.country, "")
     town = f"{seller.postal_code} {seller.city}".strip()
     yield Setting(
         "seller", ", ".join(filter(None, (seller.name, seller.street, town, seller.region, country)))
     )
     numbers = [f"{words[name]} {value}" for name in _PARTS["tax"] if (value := getattr(details, name))]
-    yield Setting("tax", " · ".join(numbers) or says["none"])
+    yield Setting("tax", " · ".join(numbers) or summary_texts["none"])
     if details.receipts:
-        yield Setting("vat", says["gift_receipts" if details.deductible else "receipts"])
+        yield Setting("vat", summary_texts["gift_receipts" if details.deductible else "receipts"])
     else:
-        yield Setting("vat", says["exempt" if details.exempt else "invoices"].format(reason=details.exempt))
-    yield Setting("note", details.note or says["none"])
+        yield Setting(
+            "vat", summary_texts["exempt" if details.exempt else "invoices"].format(reason=details.exempt)
+        )
+    yield Setting("note", details.note or summary_texts["none"])
     profile = _profile(details)
     if profile is Profile.XRECHNUNG or details.contact or details.phone:
         missing = _missing(visitor, details) if profile is Profile.XRECHNUNG else ""
         contact = " · ".join(filter(None, (details.contact, details.phone)))
         yield Setting("xrechnung", words["xrechnung_missing"].format(missing=missing) if missing else contact)
     if profile is Profile.FRANCE or details.late_penalty:
-        yield Setting("france", details.late_penalty or says["default_penalty"])
+        yield Setting("france", details.late_penalty or summary_texts["default_penalty"])
 
 
 async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
@@ -192,7 +194,7 @@ def _missing(visitor: Visitor, details: InvoiceDetails) -> str:
 
 
 async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDetails | None) -> Fields:
-    """Invoices need a reason for tickets without VAT, and receipts would show VAT."""
+    """Validate VAT settings: invoices need a reason for VAT-free tickets, and receipts must not have VAT."""
     words = visitor.text["invoices"]
     if body["receipts"]:
         ticket = "" if saved and saved.receipts else await _ticket(visitor, _has_vat, "draft", "open")
@@ -202,7 +204,7 @@ async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDeta
 
 
 def _lacks_postcode(body: dict[str, Any]) -> bool:
-    """The API takes an address without the postcode that it needs, as released versions did."""
+    """Whether a required postcode is missing. The API accepts that for backward compatibility."""
     return bool(
         not body["receipts"]
         and body["country"]
@@ -227,17 +229,17 @@ def _has_foreign_vat(ticket_type: CategoryOut) -> bool:
     return not _vat_percents(ticket_type) <= FRENCH_VAT_PERCENTS
 
 
-async def _ticket(visitor: Visitor, fits: Callable[[CategoryOut], bool], *statuses: str) -> str:
-    """The name of a paid ticket that fits, with that of its event with one of these statuses; or empty."""
+async def _ticket(visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str) -> str:
+    """Name the first matching paid ticket type and its event, among events with these statuses; or empty."""
     for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
         for ticket_type in event.categories if event.status in statuses else ():
-            if ticket_type.price.amount_minor and fits(ticket_type):
+            if ticket_type.price.amount_minor and predicate(ticket_type):
                 return f"{text_of(ticket_type.title, visitor)}, {text_of(event.title, visitor)}"
     return ""
 
 
 async def _seller_of_branding(visitor: Visitor) -> Fields:
-    """What the organizer has entered already. An address of an unknown form stays in one field."""
+    """Prefill the seller from the branding. An address that cannot be parsed goes into `street`."""
     branding = await visitor.api.read(BrandingOut, "/v1/branding")
     address = _ADDRESS.fullmatch(branding.address)
     parts = address.groupdict() if address else {"street": ", ".join(branding.address.splitlines())}

@@ -1,4 +1,4 @@
-"""Writing and downloading an order's invoices, and what an event's invoice numbers begin with."""
+"""Pages to issue and download an order's invoices, and to set an event's invoice number prefix."""
 
 from __future__ import annotations
 
@@ -71,20 +71,20 @@ class InvoicePages:
 async def _invoice_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None
 ) -> HttpResponse:
-    """Without `fields`, it has the buyer of the order's last invoice."""
+    """Render the invoice form, by default prefilled with the buyer of the order's last invoice."""
     event, view = await read_event(visitor), await visitor.api.read(RegistrationView, _registration(visitor))
     if view.registration.event != event.id or view.contact is None:
         raise Problem("unknown_registration")
-    listed = await visitor.api.read(InvoiceList, f"{_registration(visitor)}/invoices")
-    order = visitor.query.get("order") or listed.order
-    buyers = [document.buyer for document in listed.items if document.order == order]
+    invoices = await visitor.api.read(InvoiceList, f"{_registration(visitor)}/invoices")
+    order = visitor.query.get("order") or invoices.order
+    buyers = [document.buyer for document in invoices.items if document.order == order]
     if fields is None:
         fields = msgspec.to_builtins(buyers[-1]) if buyers and buyers[-1] else {}
     return visitor.page(
         "write_invoice.html",
         problem,
-        i=document_words(visitor, receipts=listed.receipts),
-        listed=listed,
+        i=document_words(visitor, receipts=invoices.receipts),
+        listed=invoices,
         replaces=bool(buyers),
         event=event,
         back=_person(visitor),

@@ -1,4 +1,4 @@
-"""The organizer's account at a payment provider: the page, and a dialog for each of its parts."""
+"""Pages that connect and configure the payment provider account. The provider `practice` is test mode."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ METHODS: Final = {
 }
 """The payment methods that settle at once, by provider. The names are the providers'."""
 _PARTS: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
-"""What can be changed besides the key."""
+"""Each provider's settings dialogs, other than the one for the API key."""
 
 
 class PaymentAccountPages:
@@ -42,7 +42,7 @@ class PaymentAccountPages:
 
     @console_page("GET", "/payment-account", "paymentAccount", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
-        """With `provider`, and perhaps `part`, a dialog."""
+        """Show the account page, or the dialog selected by the `provider` and `part` parameters."""
         account, query = await _account(visitor), visitor.query
         provider = query.get("provider", "")
         if provider not in METHODS or not visitor.api.may(Scope.ADMIN):
@@ -61,8 +61,8 @@ class PaymentAccountPages:
                 if account is not None and not confirmed(fields):
                     return await _ask_before_removing(visitor, account)
                 await visitor.api.delete(_ACCOUNT)
-                was_practice = account is not None and account.provider == "practice"
-                return visitor.go(_PAGE, "practice_ended" if was_practice else "deleted")
+                was_test_mode = account is not None and account.provider == "practice"
+                return visitor.go(_PAGE, "practice_ended" if was_test_mode else "deleted")
             is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
             if (
                 is_test_key
@@ -71,7 +71,7 @@ class PaymentAccountPages:
                 and not (account and account.test)
             ):
                 selling = _titles(visitor, await _sold_online(visitor, "open"))
-                if selling:  # the page of a question would have the key
+                if selling:  # a confirmation page would contain the secret key
                     return _dialog(visitor, account, fields, invalid_body(), selling)
             secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
             methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
@@ -116,7 +116,7 @@ async def _account(visitor: Visitor) -> AccountOut | None:
 
 
 async def _page(visitor: Visitor, account: AccountOut | None, problem: Problem | None = None) -> HttpResponse:
-    """From a checklist, a dialog while there is only a provider to choose."""
+    """Render the account page, or just the provider choice when coming from an event's checklist."""
     can_choose = visitor.api.may(Scope.ADMIN) and (account is None or account.provider == "practice")
     origin = origin_of(visitor) if can_choose else ""
     return visitor.page(
@@ -139,7 +139,10 @@ def _dialog(
     problem: Problem | None = None,
     selling: str = "",
 ) -> HttpResponse:
-    """Secrets are never shown again. `selling` names the events that a test key would give away."""
+    """Render a settings dialog without secrets.
+
+    `selling` names the events whose tickets a test key would make free.
+    """
     provider = fields["provider"]
     is_connected = account is not None and account.provider == provider
     return visitor.page(
@@ -172,7 +175,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
 
 
 async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
-    """One for each event or series with a price that the provider does not take."""
+    """Return a notice for each event or series with a price that the provider does not accept."""
     notices = {}
     for event in await _sold_online(visitor, "open", "draft"):
         if text := refused_price_text(visitor, event, provider):
@@ -184,7 +187,7 @@ async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
 
 
 async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
-    """Those of the newest events whose tickets are paid online."""
+    """Return the newest events with these statuses that take online payments."""
     return [
         event
         for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)).items
@@ -193,5 +196,5 @@ async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
 
 
 def _titles(visitor: Visitor, events: Sequence[EventOut]) -> str:
-    """Each once: the occurrences of a series have the same."""
+    """Join the events' titles without duplicates, as the occurrences of a series share a title."""
     return ", ".join(dict.fromkeys(text_of(event.title, visitor) for event in events))

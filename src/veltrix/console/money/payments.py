@@ -1,4 +1,4 @@
-"""An event's Money tab: sums, open questions, and the payments."""
+"""An event's Money tab: totals, payments, and questions (payments that need the organizer's decision)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Figure(NamedTuple):
 
 
 class ListedPayment(NamedTuple):
-    """`reference` is only what the organizer typed: the others are ids."""
+    """A row of the payment list. `reference` is set only for manual payments; others have just ids."""
 
     payment: PaymentRow
     when: str
@@ -65,7 +65,7 @@ class PaymentPages:
 
     @console_form("/events/{event}/payments", "settlePayment", Scope.WRITE)
     async def settle(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Answer a question."""
+        """Resolve an unmatched transfer or a problem with an online payment."""
         action = fields.get("action", "")
         if action == "returned" and not confirmed(fields):
             return await _ask_returned(visitor, fields) or visitor.go(payments_page(visitor))
@@ -79,7 +79,7 @@ class PaymentPages:
 
 
 async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None:
-    """The question before failed refunds are recorded as sent. None if somebody else was faster."""
+    """Ask for confirmation before recording failed refunds as sent; None if they are already settled."""
     for payment in await _problems(visitor):
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
             people = len({refund.registration for refund in owed})
@@ -89,8 +89,8 @@ async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None
     return None
 
 
-async def _page(visitor: Visitor, refused: Fields, problem: Problem | None = None) -> HttpResponse:
-    if dialog := await question_dialog(visitor, refused, problem):
+async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
     event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
     transfers = await read_questions(visitor)
@@ -147,15 +147,15 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_LISTED
     )
     by_bank = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
-    way = by_bank if owed.items or owed.next_cursor else people("refund_owed")
-    figures.append(Figure(label, money(refund_minor), undecided, way))
+    refund_link = by_bank if owed.items or owed.next_cursor else people("refund_owed")
+    figures.append(Figure(label, money(refund_minor), undecided, refund_link))
     if sums.withdrawn_minor:
         figures.append(Figure(visitor.text["books"]["withdrawn"], money(sums.withdrawn_minor)))
     return [*figures, Figure(words["returned"], money(sums.returned_minor))]
 
 
 def _rows(visitor: Visitor, event: EventOut, payments: list[PaymentRow]) -> Iterator[ListedPayment]:
-    """A registration's balance is shown only at its newest payment."""
+    """Yield the payment rows, showing each registration's balance only at its newest payment."""
     seen = set[str]()
     for payment in payments:
         when = visitor.fmt.ago(payment.time, event.time_zone) if payment.time else ""

@@ -1,4 +1,4 @@
-"""The questions about money that only the organizer can answer, as `money_parts.html` shows them."""
+"""View models for `money_parts.html`: questions about payments that need the organizer's decision."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ class PersonLink(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """`explanation` leads up to `people`. Answers with an action post it with the id of the `payment`."""
+    """A payment that needs a decision, and the possible answers.
+
+    `people` are listed after `explanation`. An answer with an action posts it with the `payment` id.
+    """
 
     payment: str
     amount: str
@@ -74,7 +77,7 @@ def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) ->
 
 
 def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]:
-    """The suggested answer comes first."""
+    """Return the possible answers for an unmatched transfer, the suggested one first."""
     words, reason = visitor.text["payments"], question.reason
 
     def answer(text: str, action: str) -> Link:
@@ -103,7 +106,7 @@ def failed_refunds(payment: PaymentShown) -> list[RefundOut]:
 
 
 def owed_refunds(payment: PaymentShown) -> list[RefundOut]:
-    """The failed refunds that the organizer should send another way: none while a bank may take the money."""
+    """Return the failed refunds that must be paid another way; none while the payment is contested."""
     return [] if payment.is_contested else [refund for refund in payment.refunds if refund.owed]
 
 
@@ -123,13 +126,13 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
     sentences = [describe_dispute(visitor, event.time_zone, payment)] if payment.dispute_status else []
     for refund in failed:
         amount = visitor.fmt.money(refund.amount_minor, payment.currency)
-        why = why_failed(refund.detail, visitor.language)
+        reason = why_failed(refund.detail, visitor.language)
         sentences.append(
-            words["refund_failed_because" if why else "refund_failed"].format(amount=amount, why=why)
+            words["refund_failed_because" if reason else "refund_failed"].format(amount=amount, why=reason)
         )
-        if giver := refund.owed_to:
-            owed_to = visitor.text["online_payment"]["owed_to" if giver.email else "owed_to_unknown"]
-            sentences.append(owed_to.format(name=giver.name, email=giver.email))
+        if original_payer := refund.owed_to:
+            owed_to = visitor.text["online_payment"]["owed_to" if original_payer.email else "owed_to_unknown"]
+            sentences.append(owed_to.format(name=original_payer.name, email=original_payer.email))
     answers = [Link(words["dealt_with"], "", action="dealt_with")]
     href = person_page(visitor.event_id, concerned_registration(payment))
     if payment.dispute_status == "lost" and event.status == "cancelled" and event.days:

@@ -35,13 +35,13 @@ class BankFilePages:
     @console_page("GET", "/finances/files/{upload}", "statementColumns", Scope.WRITE)
     @console_page("GET", "/events/{event}/payments/files/{upload}", "bankColumns", Scope.WRITE)
     async def columns(self, visitor: Visitor) -> HttpResponse:
-        """The columns with some of their cells, and what each probably is."""
+        """Show the statement's columns with sample cells and suggested fields."""
         return await _columns_dialog(visitor, None)
 
     @console_form("/finances/files/{upload}", "chooseStatementColumns", Scope.WRITE)
     @console_form("/events/{event}/payments/files/{upload}", "chooseBankColumns", Scope.WRITE)
     async def choose(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Record the payments with the chosen columns, or only say what would happen."""
+        """Record the payments using the chosen columns, or preview the result."""
         body = {
             "columns": {
                 name.removeprefix("column."): field
@@ -61,7 +61,7 @@ class BankFilePages:
 
 
 async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
-    """The report, or a redirect to the page that asks for the columns."""
+    """Import a statement and show the report, or redirect to the column mapping page."""
     query = {"dry_run": "true"} if upload.fields.get("action") == "check" else {}
     try:
         try:
@@ -117,9 +117,9 @@ def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
 async def _columns_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None, report: BankReport | None = None
 ) -> HttpResponse:
-    seen, words = await visitor.api.read(BankUploadOut, _upload_path(visitor)), visitor.text["bank_file"]
+    upload, words = await visitor.api.read(BankUploadOut, _upload_path(visitor)), visitor.text["bank_file"]
     if fields is None:
-        fields = {f"column.{column.column}": column.field or "" for column in seen.columns}
+        fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
     faults, others = {}, []
     for pointer, text in visitor.faults(problem).items():
         if pointer.startswith(("/columns/", "/decimal")):
@@ -131,8 +131,8 @@ async def _columns_dialog(
         problem,
         report,
         "bank_columns.html",
-        columns=seen.columns,
-        meanings=[("", words["ignore"]), *((field, words[field]) for field in seen.fields)],
+        columns=upload.columns,
+        meanings=[("", words["ignore"]), *((field, words[field]) for field in upload.fields)],
         fields=fields,
         faults=faults,
         fault_texts=others,

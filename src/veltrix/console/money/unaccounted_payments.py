@@ -51,76 +51,93 @@ class UnaccountedPages:
 
 
 async def count_unaccounted(visitor: Visitor) -> int:
-    """Members who are limited to single events do not see these."""
+    """Count the unaccounted payments; 0 for members who are restricted to specific events."""
     return 0 if visitor.member.events else (await visitor.api.read(UnaccountedList, _API)).total
 
 
 async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int = 0) -> HttpResponse:
-    """About the excess of an assignment, or else the whole payment. The answer names the accepted excess."""
-    listed = await visitor.api.read(UnaccountedList, _API)
-    item = next((item for item in listed.items if item.id == fields.get("payment")), None)
-    if item is None:
+    """Ask to confirm refunding an assignment's excess, or else the whole payment.
+
+    The field `sure` carries the excess that the member accepts.
+    """
+    payments = await visitor.api.read(UnaccountedList, _API)
+    payment = next((payment for payment in payments.items if payment.id == fields.get("payment")), None)
+    if payment is None:
         return await _page(visitor, Problem("unknown_payment"))
     words = visitor.text["unaccounted"]
     paid, due, refund = (
-        visitor.fmt.money(minor, item.currency)
-        for minor in (item.amount_minor, item.amount_minor - excess_minor, excess_minor or item.amount_minor)
+        visitor.fmt.money(minor, payment.currency)
+        for minor in (
+            payment.amount_minor,
+            payment.amount_minor - excess_minor,
+            excess_minor or payment.amount_minor,
+        )
     )
     note = f"{words['excess'].format(paid=paid, due=due)} {words['assign_text']}" if excess_minor else ""
-    payer, answer = item.name or item.email or words["unnamed"], fields | {"sure": str(excess_minor)}
-    return ask(visitor, None, answer, "refund_unaccounted", 0, payer, refund, note=note)
+    payer, confirmed_fields = (
+        payment.name or payment.email or words["unnamed"],
+        fields | {"sure": str(excess_minor)},
+    )
+    return ask(visitor, None, confirmed_fields, "refund_unaccounted", 0, payer, refund, note=note)
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-    listed = await visitor.api.read(UnaccountedList, _API)
-    for item in listed.items:
-        if item.id == visitor.query.get("payment"):
-            return await _assign_dialog(visitor, item, problem)
-    questions = [_question(visitor, item) for item in listed.items]
+    payments = await visitor.api.read(UnaccountedList, _API)
+    for payment in payments.items:
+        if payment.id == visitor.query.get("payment"):
+            return await _assign_dialog(visitor, payment, problem)
+    questions = [_question(visitor, payment) for payment in payments.items]
     return visitor.page(
-        "unaccounted.html", problem, questions=questions, unlisted=listed.total - len(questions)
+        "unaccounted.html", problem, questions=questions, unlisted=payments.total - len(questions)
     )
 
 
-async def _assign_dialog(visitor: Visitor, item: UnaccountedOut, problem: Problem | None) -> HttpResponse:
+async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Problem | None) -> HttpResponse:
     """The search for the order that a payment is to be assigned to."""
     events, query = await paid_events(visitor), visitor.query
-    sought, ids = query.get("find", item.email or item.name or "").strip(), [event.id for event in events]
-    titled = [event.id for event in events if item.title in event.title.values.values()]
-    event = next((wanted for wanted in (query.get("event"), item.event, *titled, *ids) if wanted in ids), "")
+    search_text, ids = (
+        query.get("find", payment.email or payment.name or "").strip(),
+        [event.id for event in events],
+    )
+    titled = [event.id for event in events if payment.title in event.title.values.values()]
+    event = next(
+        (event_id for event_id in (query.get("event"), payment.event, *titled, *ids) if event_id in ids), ""
+    )
     matches = []
-    if event and sought:
+    if event and search_text:
         path = f"/v1/events/{event}/registrations"
-        matches = (await visitor.api.read(RegistrationPage, path, q=sought, limit=_MATCHES_SHOWN)).items
+        matches = (await visitor.api.read(RegistrationPage, path, q=search_text, limit=_MATCHES_SHOWN)).items
     return visitor.page(
         "assign_unaccounted.html",
         problem,
         back=UNACCOUNTED_PAGE,
-        question=_question(visitor, item),
+        question=_question(visitor, payment),
         events=event_options(visitor, events),
-        fields={"event": event, "find": sought},
+        fields={"event": event, "find": search_text},
         matches=matches,
     )
 
 
-def _question(visitor: Visitor, item: UnaccountedOut) -> Question:
-    """With the provider's id, by which the organizer finds the payment there."""
-    words, amount = visitor.text["unaccounted"], visitor.fmt.money(item.amount_minor, item.currency)
-    explanation = words[item.kind if item.state == "open" else "waiting"]
+def _question(visitor: Visitor, payment: UnaccountedOut) -> Question:
+    """Describe a payment, including the id by which the organizer can find it at the provider."""
+    words, amount = visitor.text["unaccounted"], visitor.fmt.money(payment.amount_minor, payment.currency)
+    explanation = words[payment.kind if payment.state == "open" else "waiting"]
     answers = [Link(visitor.text["payments"]["dealt_with"], "", action="handled")]
-    if item.kind == "unknown_payment":
-        assign = Link(words["assign"], f"{UNACCOUNTED_PAGE}?payment={item.id}", dialog=True)
+    if payment.kind == "unknown_payment":
+        assign = Link(words["assign"], f"{UNACCOUNTED_PAGE}?payment={payment.id}", dialog=True)
         answers[:0] = assign, Link(words["refund"].format(amount=amount), "", dialog=True, action="refund")
     at_provider, day = (
-        f"{item.provider.capitalize()} {item.provider_id}",
-        visitor.fmt.day(item.at, short=True),
+        f"{payment.provider.capitalize()} {payment.provider_id}",
+        visitor.fmt.day(payment.at, short=True),
     )
     return Question(
-        item.id,
+        payment.id,
         amount,
-        item.name or item.email or "",
-        " · ".join(filter(None, (item.name and item.email, item.title, day, at_provider))),
-        f"{explanation} {words['failed'].format(why=item.detail)}" if item.detail else explanation,
-        answers=answers if item.state == "open" else (),
-        payer_href=person_page(item.event, item.registration) if item.event and item.registration else "",
+        payment.name or payment.email or "",
+        " · ".join(filter(None, (payment.name and payment.email, payment.title, day, at_provider))),
+        f"{explanation} {words['failed'].format(why=payment.detail)}" if payment.detail else explanation,
+        answers=answers if payment.state == "open" else (),
+        payer_href=person_page(payment.event, payment.registration)
+        if payment.event and payment.registration
+        else "",
     )

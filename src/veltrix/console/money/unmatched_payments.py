@@ -1,4 +1,7 @@
-"""Answers to questions about bank transfers, and their dialogs: for the event in the path, or for all."""
+"""Dialogs that resolve unmatched bank transfers, which the API calls payment questions.
+
+They cover the event in the request path or, without one, all events.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ _AMOUNT: Final = "amount."
 
 
 class Candidate(NamedTuple):
-    """Somebody whom a transfer may be for. `share` is the suggested text of their field."""
+    """A registration to which a transfer may belong. `share` is the prefilled amount."""
 
     registration: RegistrationOut
     name: str | None
@@ -55,12 +58,14 @@ async def answer_question(visitor: Visitor, fields: Fields) -> None:
     await visitor.api.post(f"{path}/record", body)
 
 
-async def question_dialog(visitor: Visitor, refused: Fields, problem: Problem | None) -> HttpResponse | None:
+async def question_dialog(
+    visitor: Visitor, rejected_fields: Fields, problem: Problem | None
+) -> HttpResponse | None:
     """The dialog that the query asks for, or that of a refused answer. None if there is none."""
-    params = refused | visitor.query
-    if wanted := params.get("payment"):
+    params = rejected_fields | visitor.query
+    if payment_id := params.get("payment"):
         for question in (await read_questions(visitor)).items:
-            if question.id == wanted:
+            if question.id == payment_id:
                 return await _assign_dialog(visitor, question, params, problem)
     return await _dismissed_dialog(visitor, problem) if params.get("dismissed") else None
 
@@ -86,8 +91,8 @@ async def _assign_dialog(
     event = await event_in_path(visitor)
     events = [event] if event else await paid_events(visitor)
     ids = [other.id for other in events]
-    wanted = (params.get("event"), question.event and question.event.id, *ids)
-    searched = next((event_id for event_id in wanted if event_id and event_id in ids), "")
+    preferred_ids = (params.get("event"), question.event and question.event.id, *ids)
+    searched = next((event_id for event_id in preferred_ids if event_id and event_id in ids), "")
     return visitor.page(
         "assign_payment.html",
         problem,
@@ -111,15 +116,15 @@ async def _candidates(
     visitor: Visitor, event: str, question: PaymentQuestion, params: Fields
 ) -> list[Candidate]:
     """The suggested people, and those of the event that the search finds or for whom an amount was typed."""
-    candidates, sought = {}, params.get("find", "").strip()
+    candidates, search_text = {}, params.get("find", "").strip()
     for part in question.suggestion:
         view = await visitor.api.read(RegistrationView, f"/v1/registrations/{part.registration}")
         share = format_amount_input(part.amount_minor, question.currency, visitor.language)
         candidates[part.registration] = await _candidate(
-            visitor, view.registration, part.name, "" if sought else share
+            visitor, view.registration, part.name, "" if search_text else share
         )
-    typed = [name.removeprefix(_AMOUNT) for name in params if name.startswith(_AMOUNT)]
-    for query in ({"q": sought}, {"registrations": ",".join(typed)}):
+    entered_ids = [name.removeprefix(_AMOUNT) for name in params if name.startswith(_AMOUNT)]
+    for query in ({"q": search_text}, {"registrations": ",".join(entered_ids)}):
         if event and any(query.values()):
             path = f"/v1/events/{event}/registrations"
             for match in (
@@ -129,16 +134,16 @@ async def _candidates(
                     name = match.contact.name if match.contact else None
                     candidates[match.id] = await _candidate(visitor, match, name, "")
     listed = list(candidates.values())
-    if sought and len(listed) == len(question.suggestion) + 1:  # the only match gets all of it
-        whole = format_amount_input(question.amount_minor, question.currency, visitor.language)
-        listed[-1] = listed[-1]._replace(share=whole)
+    if search_text and len(listed) == len(question.suggestion) + 1:  # the only match gets all of it
+        full_amount = format_amount_input(question.amount_minor, question.currency, visitor.language)
+        listed[-1] = listed[-1]._replace(share=full_amount)
     return listed
 
 
 async def _candidate(
     visitor: Visitor, registration: RegistrationOut, name: str | None, share: str
 ) -> Candidate:
-    """With the amount due for the whole booking, because a bank transfer is for all its occurrences."""
+    """Build a candidate with the whole booking's amount due, since a transfer covers all its occurrences."""
     booking = await visitor.api.read(DatesTogetherOut, f"/v1/registrations/{registration.id}/dates")
     due_minor = booking.due_minor or (registration.payment.due_minor if registration.payment else 0)
     return Candidate(registration, name, due_minor, share)

@@ -1,4 +1,4 @@
-"""What the views of the money pages share."""
+"""Helpers shared by the money pages."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def event_in_path(visitor: Visitor) -> EventOut | None:
 
 
 def event_name(visitor: Visitor, event: OtherEvent) -> str:
-    """With its start, if it is an occurrence of a series."""
+    """Return the event's title, with its start time if it is an occurrence of a series."""
     if not event.starts_at:
         return event.title
     return f"{event.title}, {visitor.fmt.when(event.starts_at, 'UTC', short=True)}"
@@ -36,7 +36,7 @@ def person_page(event: str, registration: str) -> str:
 
 
 def fault_texts(visitor: Visitor, problem: Problem | None) -> list[str]:
-    """For forms whose faults belong to no single field."""
+    """Return the error messages for a form that does not show them at individual fields."""
     return list(visitor.faults(problem).values())
 
 

@@ -1,1 +1,1 @@
-"""What holds for all events of an organizer."""
+"""Pages for settings that apply to all events of an organizer."""

@@ -26,7 +26,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
 _USUAL_COLOUR: Final = "#3b3fb6"
-"""Of pages without branding. A field for a colour always has one."""
+"""The colour of unbranded pages, needed because a colour input cannot be empty."""
 _SELLER: Final = ("address", *LEGAL_TEXTS)
 
 
@@ -56,7 +56,7 @@ class BrandingPages:
     async def save(self, visitor: Visitor) -> HttpResponse:
         path = _operation(visitor)
         try:
-            sent = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+            upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
         except Problem as problem:
             if not problem.errors:
                 raise
@@ -66,19 +66,19 @@ class BrandingPages:
         saved = await visitor.api.read(BrandingOut, path)
         inherited = await self._inherited_colour(visitor)
         try:
-            merged = together(sent.fields, _fields(saved, inherited))
+            merged = together(upload.fields, _fields(saved, inherited))
             changes = {name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER)}
             colour = merged["colour"].lower()
             changes["colour"] = "" if colour == inherited else colour
-            if sent.content:
-                changes["logo"] = await upload_image(visitor, sent.content, "logo")
-            elif sent.fields.get("remove"):
+            if upload.content:
+                changes["logo"] = await upload_image(visitor, upload.content, "logo")
+            elif upload.fields.get("remove"):
                 changes["logo"] = ""
             await save_branding(visitor, saved, changes, path)
         except Contradiction as problem:
             return await self._dialog(visitor, saved, problem.both.fields, problem)
         except Problem as problem:
-            return await self._dialog(visitor, saved, sent.fields, problem)
+            return await self._dialog(visitor, saved, upload.fields, problem)
         return visitor.go(_back(visitor), "saved")
 
     @console_page("GET", "/branding/languages", "languages", Scope.WRITE)
@@ -106,7 +106,7 @@ class BrandingPages:
         return (await self.console.brandings.find(visitor.member.organizer)).colour or _USUAL_COLOUR
 
     async def _dialog(
-        self, visitor: Visitor, saved: BrandingOut, typed: Fields, problem: Problem | None = None
+        self, visitor: Visitor, saved: BrandingOut, submitted: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         event = await read_event(visitor) if "event" in visitor.call.params else None
         fields = _fields(saved, await self._inherited_colour(visitor))
@@ -117,7 +117,7 @@ class BrandingPages:
             problem,
             event=event,
             back=_back(visitor),
-            fields=fields | typed,
+            fields=fields | submitted,
             faults={pointer.strip("/"): text for pointer, text in faults_in(visitor, problem).items()},
             has_logo=bool(saved.logo),
             overrides=overrides,

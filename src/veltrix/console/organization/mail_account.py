@@ -27,7 +27,7 @@ async def mail_account_of(visitor: Visitor) -> MailAccountOut | None:
 
 
 class MailAccountPages:
-    """Results are shown in the dialog, so that it can be opened from any page."""
+    """Handlers of the mail account dialog. Results appear within it, so any page can open it."""
 
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
@@ -91,7 +91,7 @@ async def _status(visitor: Visitor, confirmation: str = "", *, is_tested: bool =
 
 
 def _form(
-    visitor: Visitor, account: MailAccountOut | None, typed: Fields, problem: Problem | None = None
+    visitor: Visitor, account: MailAccountOut | None, submitted: Fields, problem: Problem | None = None
 ) -> HttpResponse:
     fields: Fields = {}
     for name, value in msgspec.to_builtins(account or {}).items():
@@ -111,14 +111,16 @@ def _form(
         problem,
         account=account,
         changed=account is not None and problem is not None,
-        fields=fields | typed,
+        fields=fields | submitted,
         faults=faults,
-        used={name.partition(".")[0] for name, text in (fields | typed | faults).items() if text.strip("0")},
+        used={
+            name.partition(".")[0] for name, text in (fields | submitted | faults).items() if text.strip("0")
+        },
     )
 
 
 def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
-    """Empty fields get the API's defaults. Without a user name or any password there is no login."""
+    """Build the account's request body. Empty fields get API defaults; no credentials means no login."""
     body: dict[str, object] = {name: fields.get(name, "").strip() for name in ("host", "sender")}
     body["password"] = fields.get("password", "")
     body |= _filled(fields, "", "username", "port", "security")

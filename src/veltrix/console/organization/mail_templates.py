@@ -1,4 +1,4 @@
-"""The pages for an organizer's own texts of mails."""
+"""Pages for editing an organizer's custom mail templates."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from veltrix.web.requests import HttpResponse
 
 _PARTS: Final = ("subject", "text", "html")
 _CONDITION: Final = re.compile(r"has_|single$|may_confirm$|priced$|by_(transfer|online)$|.*status$")
-"""Variables that conditions use, and nobody inserts."""
+"""Matches template variables that are used only in conditions."""
 _MAIL_POLICY: Final = (
     b"default-src 'none'; style-src 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; "
     b"form-action 'none'; frame-ancestors 'none'; sandbox"
@@ -34,14 +34,12 @@ _MAIL_POLICY: Final = (
 
 
 class MailTextPages:
-    """Handlers of the list, and of the page of one text."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/templates", "templates", Scope.READ)
     async def listed(self, visitor: Visitor) -> HttpResponse:
-        """The organizer's own texts, or the way to the one that was chosen."""
+        """List the custom templates, or redirect to the one selected in the query."""
         templates, query = (
             await visitor.api.read(TemplateList, "/v1/templates"),
             visitor.query,
@@ -64,14 +62,13 @@ class MailTextPages:
 
     @console_page("GET", "/templates/{kind}/{locale}", "template", Scope.READ)
     async def one(self, visitor: Visitor) -> HttpResponse:
-        """The text, or the standard text as a preview."""
+        """Show the template editor, previewing the default text if there is no custom one."""
         saved = await self._saved(visitor)
         return await self._form(visitor, _fields(saved), saved)
 
     @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
     async def mail(self, visitor: Visitor) -> HttpResponse:
-        """The mail as people get it now, with logo and colour. Mails have their styles in themselves, so this
-        page has a policy of its own, and runs no script."""
+        """Show the branded mail, under a content security policy that allows inline styles but no scripts."""
         preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview")
         headers = [(b"content-security-policy", _MAIL_POLICY)]
         headers += [header for header in SECURITY_HEADERS if header[0] != b"content-security-policy"]
@@ -92,14 +89,14 @@ class MailTextPages:
                 return visitor.go("/console/templates", "deleted")
             if action == "save":
                 saved = await self._saved(visitor)
-                both = together(fields, _fields(saved))
+                merged = together(fields, _fields(saved))
                 version = saved.version if saved else 0
-                await visitor.api.put(path, {"subject": "", "text": ""} | _body(both), version=version)
+                await visitor.api.put(path, {"subject": "", "text": ""} | _body(merged), version=version)
                 return visitor.go("/console/templates", "saved")
             if action == "test":
-                to = fields.get("email", "")
-                await visitor.api.post(f"{path}/test", body | {"to": to}, key=visitor.new_key())
-                return await self._form(visitor, fields, await self._saved(visitor), tested=to)
+                recipient = fields.get("email", "")
+                await visitor.api.post(f"{path}/test", body | {"to": recipient}, key=visitor.new_key())
+                return await self._form(visitor, fields, await self._saved(visitor), tested=recipient)
         except Problem as problem:
             if isinstance(problem, Contradiction):
                 fields |= problem.both.fields
@@ -119,7 +116,7 @@ class MailTextPages:
         *,
         tested: str = "",
     ) -> HttpResponse:
-        preview, now = None, _fields(saved)
+        preview, saved_fields = None, _fields(saved)
         try:
             preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview", _body(fields))
         except Problem as error:
@@ -133,7 +130,9 @@ class MailTextPages:
             fields=fields,
             faults={pointer.strip("/").replace("to", "email"): text for pointer, text in faults.items()},
             saved=saved,
-            seen=fields.get("seen") if fields.get("action") in ("preview", "test") else field_hashes(now),
+            seen=fields.get("seen")
+            if fields.get("action") in ("preview", "test")
+            else field_hashes(saved_fields),
             preview=preview,
             tested=tested,
             kind=visitor.call.params["kind"],
@@ -151,8 +150,8 @@ def _fields(saved: TemplateOut | None) -> Fields:
 
 
 def _body(fields: Fields) -> dict[str, str]:
-    """The parts that are written; without any, the API shows the text that people get now."""
-    written = {name: fields.get(name, "").replace("\r\n", "\n") for name in _PARTS}
-    if not any(text.strip() for text in written.values()):
+    """Build a template's request body. If it is empty, the API previews the template currently in use."""
+    parts = {name: fields.get(name, "").replace("\r\n", "\n") for name in _PARTS}
+    if not any(text.strip() for text in parts.values()):
         return {}
-    return {name: text for name, text in written.items() if text.strip() or name != "html"}
+    return {name: text for name, text in parts.items() if text.strip() or name != "html"}

@@ -1,4 +1,4 @@
-"""The dialogs for who sells: name, address, contact, imprint, privacy policy and terms."""
+"""Dialogs for the seller's details: name, address, contact, imprint, privacy policy and terms."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _LINK: Final = re.compile(r"\w+://\S*|[\w-]+(\.[\w-]+)+(/\S*)?")
 
 @dataclass(frozen=True, slots=True)
 class Seller:
-    """`invoice_name` is the name on invoices, if there are any. Name and address are then changed there."""
+    """The seller's details. If `invoice_name` is set, name and address are edited in the invoice settings."""
 
     branding: BrandingOut
     texts: dict[str, LegalTextOut]
@@ -62,20 +62,20 @@ async def save_branding(
     await visitor.api.put(path, body | changes)
 
 
-def branding_text(name: str, typed: str) -> str:
-    """A text of the branding from a form."""
-    return with_https(typed) if name in LEGAL_TEXTS else typed.strip()
+def branding_text(name: str, submitted: str) -> str:
+    """Normalize a submitted branding field."""
+    return with_https(submitted) if name in LEGAL_TEXTS else submitted.strip()
 
 
 class SellerPages:
-    """`/legal` asks for all parts in one dialog, and `/legal/{part}` for one."""
+    """Handlers of `/legal`, which edits all seller details, and `/legal/{part}`, which edits one part."""
 
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/legal", "legal", Scope.WRITE)
     async def all_parts(self, visitor: Visitor) -> HttpResponse:
-        """At first it suggests the member's own address as the contact."""
+        """Show all parts, suggesting the member's e-mail address as the contact on first use."""
         seller = await seller_of(visitor)
         is_new = not (seller.branding.contact or seller.branding.address)
         suggested = {"contact": self.console.sign_ins.profile(visitor.member).email} if is_new else {}
@@ -109,9 +109,9 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
 
 
 def _dialog(
-    visitor: Visitor, seller: Seller, part: str, typed: Fields, problem: Problem | None = None
+    visitor: Visitor, seller: Seller, part: str, submitted: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    """Without `part`, for all parts."""
+    """Render the dialog for one part or, if `part` is empty, for all."""
     fields = {name: getattr(seller.branding, name) for names in _BRANDING_FIELDS.values() for name in names}
     fields |= {name: legal.text or legal.url for name, legal in seller.texts.items()}
     faults, origin = visitor.faults(problem), origin_of(visitor)
@@ -122,16 +122,16 @@ def _dialog(
         parts=[part] if part else [name for name in _PARTS if name != "seller" or not seller.is_on_invoices],
         action=with_origin(f"/console/legal/{part}".rstrip("/"), origin),
         back=origin or SETTINGS,
-        fields=fields | typed,
+        fields=fields | submitted,
         faults={pointer.strip("/").partition("/")[0]: text for pointer, text in faults.items()},
     )
 
 
-def _legal_text(name: str, typed: str) -> Fields:
-    """A web address on its own is a link."""
-    if _LINK.fullmatch(typed.strip()):
-        return {"url": branding_text(name, typed)}
-    return {"text": typed.replace("\r\n", "\n")}
+def _legal_text(name: str, submitted: str) -> Fields:
+    """Parse a legal text, treating a lone URL as a link."""
+    if _LINK.fullmatch(submitted.strip()):
+        return {"url": branding_text(name, submitted)}
+    return {"text": submitted.replace("\r\n", "\n")}
 
 
 def _part(visitor: Visitor) -> str:

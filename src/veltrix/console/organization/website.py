@@ -1,4 +1,4 @@
-"""The page for other websites: where forms may be embedded, the code to copy, and the public list."""
+"""The page for website integration: sites allowed to embed forms, embed codes and the public event list."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _PAGE: Final = "/console/website"
 
 
 class _Offer(msgspec.Struct):
-    """What events and series have in common."""
+    """An event or series that can be embedded or listed."""
 
     id: str
     title: TextOut

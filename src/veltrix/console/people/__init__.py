@@ -1,1 +1,1 @@
-"""Those who registered: lists of them, and everything about one of them."""
+"""Pages for an event's attendees: the list, single orders, applications and invitations."""

@@ -36,8 +36,6 @@ _ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 
 
 class AddPersonPages:
-    """Handlers of the page and its form."""
-
     def __init__(self, console: ConsolePages, queries: Queries) -> None:
         self.console = console
         self._queries = queries
@@ -51,41 +49,52 @@ class AddPersonPages:
     async def register(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Register somebody. Windows, access codes and payment deadlines do not apply."""
         event = await read_event(visitor)
-        category = fields.get("category", "")
+        type_key = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
-        slot, timed = _slot_of(event, fields.get("slot", ""), category)
-        of_event, of_seat = (
-            answers_in(part, fields, [category, *addons, *timed]) for part in new_parts(event)
+        slot, slot_addons = _slot_of(event, fields.get("slot", ""), type_key)
+        order_answers, ticket_answers = (
+            answers_in(part, fields, [type_key, *addons, *slot_addons]) for part in new_parts(event)
         )
-        is_donation = any(ticket.key == category and not ticket.admits for ticket in event.categories)
-        seat: dict[str, object] = {"category": category, "answers": {} if is_donation else of_seat, **slot}
-        seat |= {"addons": addons} if addons else {}
+        is_donation = any(
+            ticket_type.key == type_key and not ticket_type.admits for ticket_type in event.categories
+        )
+        ticket_body: dict[str, object] = {
+            "category": type_key,
+            "answers": {} if is_donation else ticket_answers,
+            **slot,
+        }
+        ticket_body |= {"addons": addons} if addons else {}
         body: dict[str, object] = {
             "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
-            "seats": [seat],
-            "answers": of_event,
+            "seats": [ticket_body],
+            "answers": order_answers,
         }
         if event.status == "closed":
             body["while_closed"] = True
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
         if await self.console.is_upgraded(event.id):
-            if _has_price(event, {category, *addons, *timed}):
-                chosen = fields.get("arrangement", Arrangement.PAY_LATER)
-                body |= {"paid": True} if chosen == _PAID else {"arrangement": chosen}
-                if chosen == _PAID and fields.get("price", "").strip():
+            if _has_price(event, {type_key, *addons, *slot_addons}):
+                arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
+                body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
+                if arrangement == _PAID and fields.get("price", "").strip():
                     currency = event.categories[0].price.currency
-                    seat["price_minor"] = price_of(fields | {"currency": currency}, "price")["amount_minor"]
-                elif chosen == _PAID and (shown := whole_number(fields.get("shown_minor", ""))) is not None:
-                    seat["price_minor"] = shown
+                    ticket_body["price_minor"] = price_of(fields | {"currency": currency}, "price")[
+                        "amount_minor"
+                    ]
+                elif (
+                    arrangement == _PAID
+                    and (shown_minor := whole_number(fields.get("shown_minor", ""))) is not None
+                ):
+                    ticket_body["price_minor"] = shown_minor
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):
-            seat |= await _spot_of(visitor, event, fields.get("spot", ""), category)
-            made = await visitor.api.call(
+            ticket_body |= await _spot_of(visitor, event, fields.get("spot", ""), type_key)
+            registered = await visitor.api.call(
                 Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
             )
-        return visitor.go(f"/console/events/{event.id}/people/{made.registration.id}", "added")
+        return visitor.go(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = visitor.faults(problem), await read_event(visitor)
@@ -112,22 +121,24 @@ class AddPersonPages:
         )
 
 
-def _slot_of(event: EventOut, slot: str, ticket: str) -> tuple[dict[str, object], list[str]]:
-    """The part of a seat that books this slot, and the add-on that this takes, if any."""
+def _slot_of(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
+    """Return the ticket fields that book this slot, and the add-on that the slot requires, if any."""
     for item in event.programme:
-        if item.slots and item.slots.key == row_key_of(slot) and ticket not in item.slots.categories:
+        if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.categories:
             addon = item.slots.categories[0]
             return {"timed_addons": [{"category": addon, "slot": slot}]}, [addon]
     return {"slot": slot} if slot else {}, []
 
 
-async def _spot_of(visitor: Visitor, event: EventOut, seat: str, ticket: str) -> dict[str, object]:
-    """The part of a seat that asks for this reserved seat. Raises `Problem` where the API would choose
-    another one."""
+async def _spot_of(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
+    """Return the ticket fields that request this seat.
+
+    Raises `Problem` if it is unavailable, since the API would choose another.
+    """
     if not seat:
         return {}
     options = await spot_options(visitor, event)
-    pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == ticket), [])
+    pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == type_key), [])
     if not any(seat in dict(options.get(pool, ())) for pool in pools):
         raise invalid_body(FieldFault("/spot", "seat_not_free"))
     return {"spot": seat}
@@ -140,7 +151,7 @@ def _field_of(pointer: str) -> str:
 
 
 def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
-    """Whether one of these tickets and extras, or of all, costs money."""
+    """Whether any ticket type or extra has a price, considering only `keys` if given."""
     return any(
         ticket_type.price.amount_minor
         for ticket_type in event.categories

@@ -1,4 +1,4 @@
-"""The files that people have sent as answers: whose are missing, and the downloads."""
+"""Pages to download the files that attendees uploaded as answers, and to see which are missing."""
 
 from __future__ import annotations
 

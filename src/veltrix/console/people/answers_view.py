@@ -1,4 +1,4 @@
-"""What the page of an order shows of its answers, its pass and its erasure."""
+"""Formats an order's answers, pass and erasure details for the order page."""
 
 from __future__ import annotations
 
@@ -36,25 +36,29 @@ _PLAIN: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 
 def by_ticket(tickets: Sequence[SeatOut]) -> list[SeatOut]:
     """The tickets of an order, each followed by its extras."""
-    places = {ticket.number: place for place, ticket in enumerate(tickets)}
+    positions = {ticket.number: position for position, ticket in enumerate(tickets)}
     return sorted(
-        tickets, key=lambda ticket: (places[ticket.addon_to or ticket.number], bool(ticket.addon_to))
+        tickets, key=lambda ticket: (positions[ticket.addon_to or ticket.number], bool(ticket.addon_to))
     )
 
 
-def amount_paid_elsewhere(visitor: Visitor, event: EventOut, written: str) -> str:
-    """An imported list's amounts. Those that plainly are a number are in the event's currency."""
-    currency, parts = event.categories[0].price.currency, written.split(" + ")
+def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str) -> str:
+    """Format an imported amount: the sum in the event's currency if it is numeric, else the original text."""
+    currency, parts = event.categories[0].price.currency, imported_text.split(" + ")
     amounts = [parse_amount(part, currency, visitor.language) for part in parts if _PLAIN.fullmatch(part)]
     minors = [minor for minor in amounts if isinstance(minor, int)]
-    return visitor.fmt.money(sum(minors), currency, column=True) if len(minors) == len(parts) else written
+    return (
+        visitor.fmt.money(sum(minors), currency, column=True) if len(minors) == len(parts) else imported_text
+    )
 
 
 def answers_of(
     visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut, without: Container[str] = ()
 ) -> dict[int, Answered]:
-    """The answers and metadata of an order (0), and the answers of its tickets by their numbers. The
-    metadata in `without` is shown elsewhere."""
+    """Return an order's answers by ticket number.
+
+    Key 0 holds the order's own answers and its metadata, except the keys in `without`.
+    """
     consents = {consent.key: consent for consent in order.consents or ()}
     labels = visitor.text["columns"]["noted"]
     metadata = [
@@ -63,9 +67,9 @@ def answers_of(
     registration = order.registration if isinstance(order, RegistrationView) else order
     files = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
     answers = {0: [*_texts(visitor, event, order.answers or {}, consents, 0, files), *metadata]}
-    for place, ticket in enumerate(registration.seats, 1):
+    for position, ticket in enumerate(registration.seats, 1):
         answers[ticket.number] = _texts(
-            visitor, event, ticket.answers or {}, consents, place, f"{files}{ticket.number}"
+            visitor, event, ticket.answers or {}, consents, position, f"{files}{ticket.number}"
         )
     questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
     for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
@@ -79,12 +83,12 @@ def _texts(
     event: EventOut,
     answers: Mapping[str, Answer],
     consents: Mapping[str, ConsentOut],
-    place: int,
+    position: int,
     file_url: str,
 ) -> Answered:
     """Answers as text, and files as links. A permission has the time at which it was given or withdrawn."""
     questions = {question.key: question for question in event.form.questions}
-    words, shown = visitor.text["people"], []
+    words, lines = visitor.text["people"], []
     for key, answer in answers.items():
         question = questions.get(key)
         choices = question.former_choices | question.choices if question else {}
@@ -96,15 +100,15 @@ def _texts(
             else file_name(part) or str(part)
             for part in (answer if isinstance(answer, list) else [answer])
         ]
-        consent = consents.get(f"{key}.{place}" if place else key)
+        consent = consents.get(f"{key}.{position}" if position else key)
         if question and question.kind is QuestionKind.PERMISSION and consent:
             at = consent.withdrawn_at or consent.time
             texts += visitor.fmt.day(at, event.time_zone), visitor.fmt.time(at, event.time_zone)
         text = ", ".join(texts)
         if question and question.kind is QuestionKind.FILE and file_name(answer):
             text = Markup('<a href="{}&amp;question={}" download>{}</a>').format(file_url, key, text)
-        shown.append((text_of(question.label, visitor) if question else key, text))
-    return shown
+        lines.append((text_of(question.label, visitor) if question else key, text))
+    return lines
 
 
 def unsent_refund_minor(payment: BalanceOut) -> int:
@@ -128,7 +132,7 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
 
 
 def kept_of(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
-    """Which invoices of somebody who was erased are kept, and until when."""
+    """Describe which invoices of an erased person are retained, and until when."""
     numbers: dict[str, list[str]] = {}
     for invoice in invoices:
         if invoice.buyer:
@@ -139,13 +143,13 @@ def kept_of(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
     ]
 
 
-def last_valid_day(event: EventOut, card: CardLeft) -> date:
-    ends = datetime.fromisoformat(card.valid_until) - timedelta(seconds=1)
+def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
+    ends = datetime.fromisoformat(visit_pass.valid_until) - timedelta(seconds=1)
     return ends.astimezone(ZoneInfo(event.time_zone)).date()
 
 
 def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
-    """The request that gives a pass so many visits, until the end of a day."""
+    """Build the request that sets a pass's number of visits and last valid day."""
     bought = sum(
         ticket_type.card.visits
         for ticket in order.seats

@@ -1,4 +1,6 @@
-"""Applications as organizers see them, with what an approval would lead to."""
+"""View models for applications (registrations that need approval) and the likely outcome of approving
+them.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +24,12 @@ APPLIED: Final = {"status": "applied"}
 _PER_PAGE: Final = 25
 
 Outlook = Literal["seats", "waitlist", "full"]
-"""What an approval would give. The rules decide; this is what the free seats suggest."""
+"""The likely outcome of an approval, estimated from the free seats."""
 
 
 @dataclass(frozen=True, slots=True)
 class Application:
-    """`tickets` is empty if there was nothing to choose."""
+    """An application as listed. `tickets` is empty for a single ticket of the only ticket type."""
 
     registration: RegistrationOut
     name: str
@@ -39,7 +41,7 @@ class Application:
 
 @dataclass(frozen=True, slots=True)
 class Applications:
-    """A page of those that are open, the oldest first."""
+    """A page of pending applications, oldest first."""
 
     total: int
     shown: Sequence[Application]
@@ -72,13 +74,13 @@ def takes_answers(event: EventOut) -> bool:
 
 
 def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
-    room, words = room_of(event, seats), visitor.text["applications"]
-    left = max(0, room.capacity - room.taken)
-    return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(room.capacity)))
+    occupancy, words = room_of(event, seats), visitor.text["applications"]
+    left = max(0, occupancy.capacity - occupancy.taken)
+    return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(occupancy.capacity)))
 
 
 def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> Outlook:
-    """A ticket whose price step has run out needs only the seats of the last one."""
+    """Estimate an approval's outcome. Only the pools of each ticket type's last price step count."""
     pools = {key: ticket.last.pools for ticket in ticket_types(event) for key in ticket.keys}
     tickets = [
         ticket for ticket in registration.seats if ticket.status != "cancelled" and not ticket.addon_to
@@ -99,14 +101,14 @@ def _application(
     active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
     counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
     tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
-    by_seat = answers_of(visitor, event, registration)
-    answers = list(by_seat[0])
-    for place, ticket in enumerate((ticket for ticket in active if not ticket.addon_to), 1):
+    answers_by_ticket = answers_of(visitor, event, registration)
+    answers = list(answers_by_ticket[0])
+    for position, ticket in enumerate((ticket for ticket in active if not ticket.addon_to), 1):
         if ticket.attendee and not (contact and contact.name == ticket.attendee.name):
             answers.append(
-                (visitor.text["applications"]["attendee"].format(number=place), ticket.attendee.name)
+                (visitor.text["applications"]["attendee"].format(number=position), ticket.attendee.name)
             )
-        answers += by_seat[ticket.number]
+        answers += answers_by_ticket[ticket.number]
     return Application(
         registration,
         contact.name if contact else visitor.text["people"]["erased"],

@@ -22,8 +22,10 @@ _PERSONAL: Final = (QuestionKind.CONSENT, QuestionKind.FILE)
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The part of the form for the registration, or for one `seat`. `pointer` is where the API has its
-    data."""
+    """A section of the form, for the registration or for one ticket (`seat`).
+
+    `pointer` is its JSON pointer in the request, and `given` holds the current answers.
+    """
 
     prefix: str
     pointer: str
@@ -35,68 +37,66 @@ class Part:
 
 
 def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
-    """What can be corrected. Guests with an address of their own have their own data, which is theirs to
-    change."""
-    asked: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
+    """Return the editable sections. Guests with their own e-mail address edit their data themselves."""
+    by_scope: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
     for question in event.form.questions:
         if question.kind not in _PERSONAL:
-            asked[question.scope].append(question)
+            by_scope[question.scope].append(question)
     contact, answers = view.contact or ContactOut("", "", ""), view.answers
-    questions = _with_made(asked["registration"], answers)
+    questions = _with_made(by_scope["registration"], answers)
     parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
             pointer, prefix = f"/seats/{len(parts) - 1}", f"{ticket.number}."
-            given = ticket.answers or {}
-            categories = {
+            ticket_answers = ticket.answers or {}
+            type_keys = {
                 other.category
                 for other in view.registration.seats
                 if ticket.number in (other.number, other.addon_to)
             }
             questions = _with_made(
-                [question for question in asked["seat"] if _is_asked(question, categories)], given
+                [question for question in by_scope["seat"] if _is_asked(question, type_keys)], ticket_answers
             )
-            parts.append(Part(prefix, pointer, questions, given, attendee.name, ticket))
+            parts.append(Part(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
     return parts
 
 
-def _is_asked(question: QuestionOut, categories: Collection[str]) -> bool:
-    return not question.categories or not set(question.categories).isdisjoint(categories)
+def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
+    return not question.categories or not set(question.categories).isdisjoint(type_keys)
 
 
-def _with_made(questions: Sequence[QuestionOut], given: Mapping[str, Any]) -> list[QuestionOut]:
+def _with_made(questions: Sequence[QuestionOut], answers: Mapping[str, Any]) -> list[QuestionOut]:
     """The questions with the choices that this person made, also if they are not offered any more."""
-    made: list[QuestionOut] = []
+    extended: list[QuestionOut] = []
     for question in questions:
-        answer = given.get(question.key)
+        answer = answers.get(question.key)
         chosen = answer if isinstance(answer, list) else [answer]
         former = {key: text for key, text in question.former_choices.items() if key in chosen}
-        made.append(replace(question, choices=question.choices | former))
-    return made
+        extended.append(replace(question, choices=question.choices | former))
+    return extended
 
 
 def new_parts(event: EventOut) -> list[Part]:
-    """What can be said about somebody who is added with one ticket."""
-    asked: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
+    """Return empty sections for adding a person with one ticket."""
+    by_scope: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
     for question in event.form.questions:
         if question.kind is not QuestionKind.FILE:
-            asked[question.scope].append(question)
-    return [Part("", "", asked["registration"], {}, ""), Part("1.", "/seats/0", asked["seat"], {}, "")]
+            by_scope[question.scope].append(question)
+    return [Part("", "", by_scope["registration"], {}, ""), Part("1.", "/seats/0", by_scope["seat"], {}, "")]
 
 
-def answers_in(part: Part, fields: Fields, categories: Collection[str]) -> dict[str, Any]:
-    """The answers in a form of somebody with these tickets."""
-    found = {
+def answers_in(part: Part, fields: Fields, type_keys: Collection[str]) -> dict[str, Any]:
+    """Parse a section's answers to the questions that apply to these ticket types."""
+    answers = {
         question.key: _answer(question, f"{part.prefix}answer.{question.key}", fields)
         for question in part.questions
-        if _is_asked(question, categories)
+        if _is_asked(question, type_keys)
     }
-    return {key: answer for key, answer in found.items() if answer is not None}
+    return {key: answer for key, answer in answers.items() if answer is not None}
 
 
 def present(parts: Sequence[Part]) -> Fields:
-    """The present values of all fields."""
     fields: Fields = {}
     for part in parts:
         fields[f"{part.prefix}name"] = part.name
@@ -115,7 +115,7 @@ def present(parts: Sequence[Part]) -> Fields:
 
 
 def complete(parts: Sequence[Part], fields: Fields) -> Fields:
-    """The fields with those that browsers leave out: choices that are not ticked."""
+    """Add empty fields for unticked choices, which browsers do not submit."""
     names = (
         f"{part.prefix}answer.{question.key}.{choice}"
         for part in parts
@@ -127,23 +127,23 @@ def complete(parts: Sequence[Part], fields: Fields) -> Fields:
 
 
 def changes(parts: Sequence[Part], fields: Fields) -> dict[str, Any]:
-    """The request body for what differs in a form that was sent; empty if nothing does."""
+    """Return the request body for the changed fields; empty if nothing changed."""
     before = present(parts)
     fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
     bodies = [_changes(part, before, fields) for part in parts]
     if not any(bodies):
         return {}
-    contact, *seats = bodies
-    made: dict[str, Any] = {"answers": contact.get("answers", {})}
+    contact, *tickets = bodies
+    patch: dict[str, Any] = {"answers": contact.get("answers", {})}
     if changed := {name: contact[name] for name in ("name", "email") if name in contact}:
-        made["contact"] = changed
-    made["seats"] = [
+        patch["contact"] = changed
+    patch["seats"] = [
         {"number": part.seat.number, "answers": body.get("answers", {})}
         | ({"attendee": {"name": body["name"]} if body["name"] else None} if "name" in body else {})
-        for part, body in zip(parts[1:], seats, strict=True)
+        for part, body in zip(parts[1:], tickets, strict=True)
         if part.seat is not None
     ]
-    return made
+    return patch
 
 
 def _changes(part: Part, before: Fields, fields: Fields) -> dict[str, Any]:
@@ -156,7 +156,9 @@ def _changes(part: Part, before: Fields, fields: Fields) -> dict[str, Any]:
     for question in part.questions:
         field = f"{part.prefix}answer.{question.key}"
         names = [field, *(f"{field}.{choice}" for choice in question.choices)]
-        if field in fields and any(fields.get(each, "") != before.get(each, "") for each in names):
+        if field in fields and any(
+            fields.get(input_name, "") != before.get(input_name, "") for input_name in names
+        ):
             changed.setdefault("answers", {})[question.key] = _answer(question, field, fields)
     return changed
 

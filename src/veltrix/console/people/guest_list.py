@@ -1,4 +1,4 @@
-"""The page "Applied and invited": the people who have no ticket yet, because somebody has to answer."""
+"""The "Applied and invited" page, which lists pending applications and invitations."""
 
 from __future__ import annotations
 
@@ -34,8 +34,7 @@ class GuestListPages:
 
     @console_form("/events/{event}/guests", "answerApplications", Scope.WRITE)
     async def answer(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Approve the application in `approve`, as the page showed it. Otherwise preview the `action` for
-        those that are ticked, or for all."""
+        """Approve one application as displayed, or preview `action` for the ticked ones or for all."""
         event = visitor.event_id
         base = f"/console/events/{event}"
         if "approve" in fields:

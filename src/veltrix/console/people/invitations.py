@@ -32,7 +32,7 @@ _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", Inv
 
 @dataclass(frozen=True, slots=True)
 class Invited:
-    """A page of invitations, with the numbers of all. `waitlisted` has the ids of registrations."""
+    """A page of invitations with overall counts. `waitlisted` holds registration ids."""
 
     page: InvitationPage
     may_remind: bool
@@ -56,7 +56,7 @@ async def read_invited(
     visitor: Visitor, event: EventOut, limit: int = _NEWEST_SHOWN, **query: str
 ) -> Invited:
     page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
-    has_silent = page.counts.to_remind > 0 and event.status == "open"
+    has_unanswered = page.counts.to_remind > 0 and event.status == "open"
     orders = await registrations_by_id(
         visitor, event.id, [invitation.registration for invitation in page.items if invitation.registration]
     )
@@ -66,7 +66,9 @@ async def read_invited(
         invitation.name = invitation.name or names.get(invitation.email.casefold(), "")
     waitlisted = {key for key, order in orders.items() if order.status == "waitlisted"}
     forecast = await mail_forecast(visitor, event.time_zone) if page.deliveries["waiting"] else ""
-    return Invited(page, has_silent and not forecast and visitor.api.may(Scope.WRITE), waitlisted, forecast)
+    return Invited(
+        page, has_unanswered and not forecast and visitor.api.may(Scope.WRITE), waitlisted, forecast
+    )
 
 
 class InvitationPages:
@@ -105,12 +107,16 @@ class InvitationPages:
         selection = {name: query[name] for name in ("answer", "delivery", "q") if query.get(name)}
         cursor = query.get("cursor", "")
         invited = await read_invited(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
-        words, count, wanted = visitor.text["invitations"], visitor.fmt.count, selection.get("answer", "")
+        words, count, answer_filter = (
+            visitor.text["invitations"],
+            visitor.fmt.count,
+            selection.get("answer", ""),
+        )
         filters = [Link(f"{words['all']} {count(invited.total)}", "?", current=selection.keys() <= {"q"})] + [
             Link(
                 f"{label} {count(getattr(invited.counts, answer))}",
                 f"?answer={answer}",
-                current=answer == wanted,
+                current=answer == answer_filter,
             )
             for answer, label in words["answers"].items()
         ]
@@ -128,22 +134,22 @@ class InvitationPages:
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Revoke an invitation, erase its person, or remind those without an answer."""
         event = await read_event(visitor)
-        base, here = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
+        base, page_path = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
         if fields.get("revoke"):
             if not confirmed(fields):
                 return ask(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
             await visitor.api.delete(f"{base}/invitations/{quote(fields['revoke'], safe='')}")
-            return visitor.go(here, "invitation_revoked")
+            return visitor.go(page_path, "invitation_revoked")
         if email := fields.get("erase"):
             if not confirmed(fields):
                 money, note = await erasure_preview(visitor, event, email)
-                question, sent = (
+                question, submitted = (
                     "erase_owed" if money else "erase_person",
                     fields | {"key": visitor.new_key()},
                 )
-                return ask(visitor, event, sent, question, 0, fields.get("who", ""), money, note=note)
+                return ask(visitor, event, submitted, question, 0, fields.get("who", ""), money, note=note)
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
-            return visitor.go(here, "erased")
+            return visitor.go(page_path, "erased")
         if not confirmed(fields):
             people = (await read_invited(visitor, event, 1)).counts.to_remind
             note = await mail_forecast(visitor, event.time_zone, people)
@@ -151,7 +157,7 @@ class InvitationPages:
                 visitor, event, fields | {"key": visitor.new_key()}, "remind_invited", people, note=note
             )
         await visitor.api.post(f"{base}/invitation-reminders", key=fields.get("key", ""))
-        return visitor.go(here, "invited_reminded")
+        return visitor.go(page_path, "invited_reminded")
 
 
 def _body(fields: Fields) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""The money of an order, as its page shows it."""
+"""View models for the payments, refunds and invoices on an order's page."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class MoneyLine:
 
 @dataclass(frozen=True, slots=True)
 class MoneyView:
-    """`remarks` are about online refunds, and `problems` about failed ones and disputes."""
+    """An order's balance. `remarks` describe online refunds; `problems` are failed refunds and disputes."""
 
     lines: Sequence[MoneyLine]
     destinations: Sequence[RefundDestinationOut]
@@ -43,7 +43,7 @@ class MoneyView:
 
 @dataclass(frozen=True, slots=True)
 class DocumentRow:
-    """`can_reissue`: it is the latest one of a previous holder's order."""
+    """An invoice or receipt. `can_reissue` is true for the latest document of a previous holder."""
 
     document: InvoiceOut
     badge: Badge | None
@@ -52,7 +52,7 @@ class DocumentRow:
 
 @dataclass(frozen=True, slots=True)
 class DocumentsView:
-    """Invoices or receipts. `words` are the texts for the one or the other."""
+    """An order's invoices or receipts, with the matching texts in `words`."""
 
     words: Mapping[str, str]
     rows: Sequence[DocumentRow]
@@ -75,7 +75,7 @@ async def money_view(visitor: Visitor, order: Order, payment: BalanceOut) -> Mon
 
 
 def refundable_minor(order: Order, online: PaymentShown) -> int:
-    """What can still be refunded of an online payment."""
+    """Return the amount of an online payment that can still be refunded."""
     payment = order.payment
     if payment is None or online.state != "paid":
         return 0
@@ -101,11 +101,11 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
             badge = Badge(words["void"], "plain")
         is_former = document.order != invoices.order and document is latest[document.order]
         rows.append(DocumentRow(document, badge, is_former and not document.cancels))
-    own, write = latest.get(invoices.order), None
+    current, write = latest.get(invoices.order), None
     if order.view.contact and invoices.total_minor and not order.registration.practice:
-        label = "write" if own is None else "add_address" if own.lacks_address else "again"
+        label = "write" if current is None else "add_address" if current.lacks_address else "again"
         write = Action(words[label], f"{order.path}/invoices", icon="document")
-    return DocumentsView(words, rows, own, write)
+    return DocumentsView(words, rows, current, write)
 
 
 def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[MoneyLine]:
@@ -148,17 +148,20 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
 
 
 def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
-    """Why tickets cost nothing here."""
+    """Yield lines for tickets that were paid elsewhere or are complimentary."""
     arrangements = {ticket.arrangement for ticket in order.registration.seats}
-    words, written = visitor.text["jobs"]["arrangements"], (order.view.metadata or {}).get(AMOUNT_KEY, "")
-    if Arrangement.PAID_ELSEWHERE in arrangements or written:
-        yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, written))
+    words, imported_amount = (
+        visitor.text["jobs"]["arrangements"],
+        (order.view.metadata or {}).get(AMOUNT_KEY, ""),
+    )
+    if Arrangement.PAID_ELSEWHERE in arrangements or imported_amount:
+        yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, imported_amount))
     if Arrangement.FREE in arrangements and not (order.payment and order.payment.total_minor):
         yield MoneyLine(words["free"], "")
 
 
 def _origin(visitor: Visitor, order: Order, money: MoneyOut) -> str:
-    """How and when a payment arrived, and from which previous holder."""
+    """Describe a payment's source and date, and the previous holder who made it, if any."""
     at = money.day or money.time
     is_test = any(online.id == money.reference and online.mode == "test" for online in order.online)
     parts = (
@@ -176,8 +179,8 @@ def _menu(
     words = visitor.text["person"]
     for online in order.online:
         undisputed_minor = online.amount_minor - (online.withdrawn_minor or 0)
-        if (left_minor := min(refundable_minor(order, online), undisputed_minor)) > 0:
-            hint = words["up_to"].format(amount=visitor.fmt.money(left_minor, online.currency))
+        if (remaining_minor := min(refundable_minor(order, online), undisputed_minor)) > 0:
+            hint = words["up_to"].format(amount=visitor.fmt.money(remaining_minor, online.currency))
             yield Action(
                 words["refund_online"], order.dialog("give_back", payment=online.id), icon="card", hint=hint
             )
@@ -196,7 +199,7 @@ def _menu(
 
 
 def _online_remarks(visitor: Visitor, order: Order, online: PaymentShown) -> Iterator[tuple[bool, str]]:
-    """What became of an online payment, each with whether it is a problem."""
+    """Yield (is_problem, text) for the refunds and the dispute of an online payment."""
     words, money = visitor.text["online_payment"], visitor.fmt.money
     for refund in online.refunds:
         if refund.registration == order.registration.id or refund.state == "failed":

@@ -1,4 +1,4 @@
-"""What an organizer can add now, and at which price."""
+"""Prices of the ticket types that an organizer can currently add to an order."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from veltrix.web.problems import Problem
 
 
 async def offered_prices(visitor: Visitor, queries: Queries, registration_id: str = "") -> dict[str, int]:
-    """By category, the price in a new order, or what the category adds to this registration's total. The
-    caller has checked that the member may see both."""
+    """Return each ticket type's price in a new order, or the amount it adds to the given registration.
+
+    The caller must have checked that the member may see the event and the registration.
+    """
     now_ms = visitor.fmt.now_ms
     view = await queries.event(visitor.event_id)
     if view is None:

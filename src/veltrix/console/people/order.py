@@ -1,4 +1,4 @@
-"""An order as its page reads it from the API."""
+"""Loads the data for an order's page. In the API, `seats` are tickets and `spot` is a reserved seat."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ class Action:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """`booking` has the dates that were booked together with it."""
+    """A registration with its event and online payments. `booking` lists the occurrences booked with it."""
 
     event: EventOut
     view: RegistrationView
     online: list[PaymentShown]
     booking: DatesTogetherOut
     titles: dict[str, str]
-    """By the keys of categories, slots and reserved seats."""
+    """Display names by the key of a ticket type, slot or seat."""
     slot_rows: Mapping[str, SlotRowView]
 
     @property
@@ -65,7 +65,7 @@ class Order:
 
     @property
     def tickets(self) -> list[SeatOut]:
-        """Those that are not cancelled, without extras."""
+        """The tickets that are not cancelled, excluding extras."""
         return [
             ticket
             for ticket in self.registration.seats
@@ -76,9 +76,9 @@ class Order:
         keys = ("" if ticket.slot and ticket.addon_to else ticket.category, ticket.slot, ticket.spot)
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
-    def seat_label(self, seat: SeatOut) -> str:
-        title = self.title_of(seat)
-        return f"{title} · {seat.attendee.name}" if seat.attendee else title
+    def seat_label(self, ticket: SeatOut) -> str:
+        title = self.title_of(ticket)
+        return f"{title} · {ticket.attendee.name}" if ticket.attendee else title
 
     def dialog(self, action: str, **fields: object) -> str:
         """The address of an action's dialog, with some of its fields filled in."""

@@ -16,8 +16,10 @@ _ALL_DATES: Final = "dates"
 
 
 async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Fields:
-    """The form of one share, with the amount of all shares and the `route` that reverses them. A confirmation
-    keeps both, so that it can be sent twice."""
+    """Add the reversal's `route` to the form and, if several occurrences share the payment, its full amount.
+
+    The confirmation form carries both, so that resubmitting it repeats the same request.
+    """
     balance, payment = order.payment, fields.get("mistake", "")
     if balance is None:
         return fields | {"route": ""}
@@ -33,7 +35,7 @@ async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Field
 async def reversal_amounts(
     visitor: Visitor, balance: BalanceOut, booking: DatesTogetherOut
 ) -> dict[str, int]:
-    """What the reversal of each reversible payment of the page's registration takes back, by its id."""
+    """Return the amount that reversing each reversible payment would take back, by payment id."""
     payments = [money.id for money in balance.money or () if money.reversible and money.id]
     paths = {f"/v1/registrations/{date.registration}" for date in booking.dates if payments}
     views = [await visitor.api.read(RegistrationView, path) for path in sorted(paths - {api_path(visitor)})]
@@ -46,7 +48,10 @@ async def reversal_amounts(
 
 
 async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> None:
-    """Cash that was just taken is reversed as at the door, so that the door's totals follow."""
+    """Reverse a payment.
+
+    The latest cash payment is reversed as a door payment, to correct the door's totals.
+    """
     key, currency = fields.get("key", ""), order.payment.currency if order.payment else "EUR"
     amount_minor = parse_amount(fields.get("amount", ""), currency, visitor.language)
     if fields["route"] == _AT_DOOR or not isinstance(amount_minor, int):

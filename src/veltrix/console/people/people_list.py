@@ -1,4 +1,4 @@
-"""The pages of an event's people: search with filters, and what can be done with the selected."""
+"""The list of an event's attendees, with search, filters and actions on the selected orders."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class PeoplePages:
 
     @console_page("GET", "/events/{event}/people", "people", Scope.READ)
     async def listed(self, visitor: Visitor) -> HttpResponse:
-        """People by a search and filters, which stay in the address. `open=filters` is their dialog."""
+        """List the people who match the query string, or show the filter dialog for `open=filters`."""
         event, query = await read_event(visitor), visitor.query
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
         selection = _with_extra(event, selection_of(visitor) or everybody(event))
@@ -45,8 +45,8 @@ class PeoplePages:
         problem, page = None, RegistrationPage([], None, 0, complete=True)
         try:
             page = await search(visitor, selection, _ORDERS_PER_PAGE, query.get("cursor", ""))
-        except Problem as refused:
-            problem = refused
+        except Problem as error:
+            problem = error
         row_builder = PersonRows(visitor, event, selection)
         rows = [row for order in page.items for row in row_builder.of(order)]
         shortcuts, words = list(shortcuts_of(visitor, event, totals, selection)), visitor.text["people"]
@@ -80,7 +80,7 @@ class PeoplePages:
 
     @console_form("/events/{event}/people", "chosenPeople", Scope.READ)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Go on with the orders that are ticked, or with all that the address selects."""
+        """Start an action for the ticked orders, or else for all that match the query string."""
         people = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
         action, event = fields.get("action", ""), visitor.event_id
         if action in _PAGES:
@@ -113,7 +113,7 @@ def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
 
 
 def _with_extra(event: EventOut, selection: Fields) -> Fields:
-    """The selection with an extra under `addon`, also if a link has it under `category`."""
+    """Move an extra's key from the `category` filter to the `addon` filter."""
     extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     return {"addon" if name == "category" and key in extras else name: key for name, key in selection.items()}
 
@@ -121,16 +121,19 @@ def _with_extra(event: EventOut, selection: Fields) -> Fields:
 def shortcuts_of(
     visitor: Visitor, event: EventOut, totals: EventSummary, selection: Fields | None
 ) -> Iterator[Link]:
-    """The usual filters that find somebody. Tickets are counted as on the overview; filters that concern the
-    buyer count orders. `selection` is None on the page of applications and invitations."""
+    """Yield links for the common filters that have matches.
+
+    Tickets are counted as on the overview, but filters about the buyer count orders. `selection` is None on
+    the page of applications and invitations.
+    """
     words, titles = visitor.text["shortcuts"], titles_of(visitor, event)
     statuses = visitor.text["person_status"]
     extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]
     payments = totals.payments.registrations if totals.payments else {}
     sold = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
-    asks = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
-    ended = (*_ENDED, "declined") if asks else _ENDED
+    uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
+    ended = (*_ENDED, "declined") if uses_guest_list else _ENDED
     waiting = sum(total.waiting for total in tickets)
     entered = entered_tickets(event, totals)
     going = (
@@ -139,7 +142,7 @@ def shortcuts_of(
         {"status": "confirmed,held"} if waiting or entered else everybody(event),
     )
     offered: list[tuple[str, int, Fields]] = [
-        going if asks else (words["everybody"], going[1] + waiting + entered, everybody(event)),
+        going if uses_guest_list else (words["everybody"], going[1] + waiting + entered, everybody(event)),
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], waiting, {"status": "waitlisted"}),
@@ -153,7 +156,7 @@ def shortcuts_of(
             for total in sold[:_TICKETS_SHOWN]
         ),
         (
-            words["not_going" if asks else "ended"],
+            words["not_going" if uses_guest_list else "ended"],
             sum(totals.registrations.get(name, 0) for name in ended),
             {"status": ",".join(ended)},
         ),

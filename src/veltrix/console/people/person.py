@@ -1,4 +1,8 @@
-"""The handlers of an order's page, and the actions on it."""
+"""Handlers for an order's page and its actions.
+
+In forms and the API, `seat` is a ticket's number, `category` a ticket type, `spot` a reserved seat and `card`
+a pass.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,7 @@ class PersonPages:
 
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)
     async def one(self, visitor: Visitor) -> HttpResponse:
-        """Everything about one order; or the dialog that `open` names."""
+        """Show an order, or the dialog named by the `open` parameter."""
         order, query = await read_order(visitor), visitor.query
         if query.get("open") in DIALOGS and visitor.api.may(Scope.WRITE):
             fields = {name: query[name] for name in _LINK_FIELDS if name in query}
@@ -124,14 +128,14 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
     payment, amount = order.payment, _amount(visitor, order, fields)
     is_refund = fields["action"] == "paid" and fields.get("refund")
     if is_refund and payment and isinstance(amount, int) and abs(amount) > payment.paid_minor:
-        most = MoneyParam(payment.paid_minor, payment.currency)
+        maximum = MoneyParam(payment.paid_minor, payment.currency)
         fault = "too_large" if payment.paid_minor else "nothing_to_refund"
-        raise invalid_body(FieldFault("/amount_minor", fault, {"most": most}))
+        raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
 
 
 async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
     """The tickets and extras that a part refund can be for; none if there is no choice."""
-    seats = [
+    tickets = [
         (
             ticket.number,
             order.seat_label(ticket),
@@ -140,25 +144,25 @@ async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, s
         for ticket in by_ticket(order.registration.seats)
         if ticket.price.amount_minor and ticket.status not in ("cancelled", "waiting", "waitlisted")
     ]
-    return seats if len(seats) > 1 and await visitor.console.is_upgraded(order.event.id) else []
+    return tickets if len(tickets) > 1 and await visitor.console.is_upgraded(order.event.id) else []
 
 
 async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> HttpResponse | None:
-    """The question before an action, if it needs one."""
+    """Return the confirmation page for an action, or None if it needs no confirmation."""
     contact, action, payment = order.view.contact, fields["action"], order.payment
-    typed = _amount(visitor, order, fields)
-    name = _question_name(order, fields, typed)
+    amount = _amount(visitor, order, fields)
+    name = _question_name(order, fields, amount)
     if contact is None or name is None:
         return None
-    minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, typed) if payment else 0
+    minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, amount) if payment else 0
     money = visitor.fmt.money(abs(minor), payment.currency) if payment and isinstance(minor, int) else ""
-    choice, note, seats = "", "", []
-    if payment and order.is_active and isinstance(typed, int) and abs(typed) > (payment.refund_minor or 0):
+    choice, note, tickets = "", "", []
+    if payment and order.is_active and isinstance(amount, int) and abs(amount) > (payment.refund_minor or 0):
         if order.can_change:
             choice = "cost_less" if action == "paid" else ""  # or else the amount is due again
-            if action in ("paid", "give_back") and abs(typed) < payment.paid_minor:
-                seats = await _refundable_seats(visitor, order)
-        elif name in ("refund", "give_back") and abs(typed) < payment.paid_minor:
+            if action in ("paid", "give_back") and abs(amount) < payment.paid_minor:
+                tickets = await _refundable_seats(visitor, order)
+        elif name in ("refund", "give_back") and abs(amount) < payment.paid_minor:
             name += "_part"  # the event is cancelled, so the rest becomes a fee
     if name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
         note = visitor.text["asks"]["disputed_text"]
@@ -172,9 +176,9 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
     if name == "cancel_ticket" and (
-        further := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
+        companions := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
     ):
-        note += " " + visitor.text["asks"]["whole_group_text"].format(count=further + 1)
+        note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
     if action == "move":
         note = await _change_of_money(visitor, order, fields, queries)
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
@@ -188,7 +192,7 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     }
     people = _MAILED.get(action, len(set(filter(None, (contact.email, *guests)))))
     return ask(
-        visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=seats
+        visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=tickets
     )
 
 
@@ -203,13 +207,13 @@ async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queri
 
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:
-    """Whether the ticket with this number is, or without a number any ticket."""
+    """Whether the ticket with this number, or any ticket if `number` is empty, was paid elsewhere."""
     tickets = (ticket for ticket in order.tickets if number in ("", str(ticket.number)))
     return any(ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in tickets)
 
 
 def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
-    """None also for an amount that the API will refuse."""
+    """Return the name of an action's confirmation; None if it needs none or its amount is invalid."""
     action, payment = fields["action"], order.payment
     if action in ("paid", "paid_all") and fields.get("refund"):
         return "refund" if isinstance(amount, int) else None
@@ -270,8 +274,8 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
 
 def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any] | None] | None:
     """The path below the registration and the body, if the action is one POST request."""
-    action, seat = fields["action"], whole_number(fields.get("seat", ""))
-    of_seat: dict[str, Any] = {} if seat is None else {"seat": seat}
+    action, ticket_number = fields["action"], whole_number(fields.get("seat", ""))
+    for_ticket: dict[str, Any] = {} if ticket_number is None else {"seat": ticket_number}
     if action in ("paid", "paid_all"):
         return _payment_request(visitor, order, fields)
     if action == "give_back":
@@ -283,15 +287,16 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     if action == "spots":
         chosen = {ticket.number: fields.get(f"spot.{ticket.number}") for ticket in order.tickets}
         return action, {"seats": [{"seat": number, "spot": seat} for number, seat in chosen.items() if seat]}
-    category = {"category": fields.get("category", "")}
-    if slot := fields.get(f"slot.{category['category']}"):
-        category["slot"] = slot
+    choice = {"category": fields.get("category", "")}
+    if slot := fields.get(f"slot.{choice['category']}"):
+        choice["slot"] = slot
     bodies = {
-        "cancel": of_seat,
+        "cancel": for_ticket,
         "decline": {"note": fields.get("note", "")},
-        "seats": category,
-        "transfer": of_seat | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
-        **dict.fromkeys(("move", "addons") if of_seat else (), of_seat | category),
+        "seats": choice,
+        "transfer": for_ticket
+        | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
+        **dict.fromkeys(("move", "addons") if for_ticket else (), for_ticket | choice),
     }
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
@@ -318,25 +323,25 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
 
 
 async def _remind(visitor: Visitor, order: Order, key: str) -> None:
-    """Write to somebody what is still missing of their payment, for all dates that they booked."""
-    booking, written = order.booking, {}
+    """Mail a reminder of the amount due for all occurrences of the booking."""
+    booking, localized = order.booking, {}
     for language in written_languages(visitor.offered_languages, order.event.languages):
         words = texts(language, "console")["payment_reminder"]
         missing = Formatter(regional(language, visitor.call.branding.region), visitor.fmt.now_ms).money(
             booking.due_minor, booking.currency
         )
         text = words["text_together" if len(booking.dates) > 1 else "text"]
-        written[language] = {
+        localized[language] = {
             "subject": as_message_template(words["subject"]),
             "text": as_message_template(text, amount=missing),
         }
-    message = {"to": {"registrations": order.registration.id}, "texts": written, "guests": False}
+    message = {"to": {"registrations": order.registration.id}, "texts": localized, "guests": False}
     await visitor.api.post(
         f"/v1/events/{order.event.id}/messages", message | {"send": {"when": "now"}}, key=key
     )
 
 
 def _edited(parts: Sequence[Part], fields: Fields) -> Fields:
-    """The fields of the form to correct somebody, whose hashes are in `seen_person`."""
-    sent = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
-    return complete(parts, sent) | ({SEEN: fields["seen_person"]} if "seen_person" in fields else {})
+    """Prepare the edit form for merging. `seen_person` holds the hashes of the values it displayed."""
+    submitted = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
+    return complete(parts, submitted) | ({SEEN: fields["seen_person"]} if "seen_person" in fields else {})

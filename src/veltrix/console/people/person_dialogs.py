@@ -61,7 +61,7 @@ async def person_dialog(
     fields: Fields,
     problem: Problem | None = None,
 ) -> HttpResponse:
-    """`fields` are those of the link that opens it, or of the form that had the problem."""
+    """Render an action's dialog, with `fields` from the link that opened it or from the rejected form."""
     if isinstance(problem, Contradiction):
         fields = problem.both.fields
     initial, values = await _form(visitor, queries, order, action, fields)
@@ -114,8 +114,8 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         return {}, {"mailed": visitor.promise(mails)}
     if action == "address":
         return {"address": holder_address(order, fields.get("order", ""))}, {}
-    if action == "card" and (card := order.registration.card):
-        return {"visits": str(card.visits), "until": str(last_valid_day(order.event, card))}, {}
+    if action == "card" and (visit_pass := order.registration.card):
+        return {"visits": str(visit_pass.visits), "until": str(last_valid_day(order.event, visit_pass))}, {}
     if action == "spots":
         return await _spots_form(visitor, order, fields)
     if action in ("seats", "addons", "move"):
@@ -128,15 +128,17 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
-    own = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
-    if not (own and order.event.hall):
+    tickets_by_seat = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
+    if not (tickets_by_seat and order.event.hall):
         raise Problem("not_found")
     hall, tickets = parse_hall(order.event.hall), []
-    for seat, ticket in own.items():
+    for seat, ticket in tickets_by_seat.items():
         field = f"spot.{ticket.number}"
-        wish = fields.get(field, "")
-        tickets.append(MapTicket(field, order.seat_label(ticket), wish if wish in hall.spots else seat))
-    taken = await taken_spots(visitor, order.event) - own.keys()
+        requested = fields.get(field, "")
+        tickets.append(
+            MapTicket(field, order.seat_label(ticket), requested if requested in hall.spots else seat)
+        )
+    taken = await taken_spots(visitor, order.event) - tickets_by_seat.keys()
     seat_map = SeatMap(hall, taken, tickets, fields.get("hall_part", ""), visitor.language)
     return {}, {"seat_map": seat_map, "redrawing": {}}
 
@@ -155,20 +157,20 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
         and (wants_extra or not ticket or ticket_type.admits == admits[ticket.category])
         and not (ticket and ticket_type.key == ticket.category and not ticket.slot)
     ]
-    own = ticket.slot if ticket and action == "move" else UNSET
+    current_slot = ticket.slot if ticket and action == "move" else UNSET
     slots = {
         ticket_type.key: [
             (slot.key, order.titles[slot.key])
             for row in order.slot_rows.values()
             if ticket_type.key in row.settings.categories
             for slot in row.slots
-            if slot.free or slot.key == own
+            if slot.free or slot.key == current_slot
         ]
         for ticket_type in ticket_types
     }
     chosen = {"category": ticket_types[0].key if ticket_types else ""}
-    if ticket and own:
-        chosen = {"category": ticket.category} | {f"slot.{key}": own for key in slots}
+    if ticket and current_slot:
+        chosen = {"category": ticket.category} | {f"slot.{key}": current_slot for key in slots}
     return chosen, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}
 
 

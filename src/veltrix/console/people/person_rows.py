@@ -18,12 +18,15 @@ from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 
 _ORDER_FILTERS: Final = frozenset({"payment", "mail", "twice", "suspicious", "pending"})
-"""They concern the buyer, so an order has one row."""
+"""Filters about the buyer, under which each order gets a single row."""
 
 
 @dataclass(frozen=True, slots=True)
 class PersonRow:
-    """`shares_order`: others have tickets of the same order. `buyer` is set if that is somebody else."""
+    """One person's tickets in an order.
+
+    `buyer` is set if somebody else bought them, and `shares_order` if the order has other attendees.
+    """
 
     order: str
     name: str
@@ -52,7 +55,7 @@ class PersonRows:
         self._titles = titles_of(visitor, event)
 
     def of(self, order: RegistrationOut) -> list[PersonRow]:
-        """The rows of those people of an order whom the selection means."""
+        """Return the rows for the people in an order who match the selection."""
         contact, selection = order.contact, self._selection
         erased = self._visitor.text["people"]["erased"]
         buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
@@ -60,10 +63,12 @@ class PersonRows:
         holders: dict[_Holder, list[SeatOut]] = {}
         for ticket in tickets:
             holders.setdefault(_holder(ticket, buyer), []).append(ticket)
-        shown = {holder: own for holder, own in holders.items() if self._is_selected(order, own)} or holders
+        shown = {
+            holder: held for holder, held in holders.items() if self._is_selected(order, held)
+        } or holders
         if "q" in selection:
             shown = {
-                holder: own for holder, own in shown.items() if _is_named(holder, selection["q"])
+                holder: held for holder, held in shown.items() if _is_named(holder, selection["q"])
             } or shown
         elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
             shown = {buyer: tickets}
@@ -73,37 +78,37 @@ class PersonRows:
                 holder.name,
                 holder.email,
                 "" if holder.is_buyer else buyer.name,
-                self._tickets(own),
-                sum(not (ticket.addon_to or ticket.donation) for ticket in own),
-                self._badges(order, own, with_amounts=holder.is_buyer or len(own) == len(tickets)),
-                self._amount(order, own, is_whole=len(own) == len(tickets)),
+                self._tickets(held),
+                sum(not (ticket.addon_to or ticket.donation) for ticket in held),
+                self._badges(order, held, with_amounts=holder.is_buyer or len(held) == len(tickets)),
+                self._amount(order, held, is_whole=len(held) == len(tickets)),
                 order.tags or (),
                 len(holders) > 1,
             )
-            for holder, own in shown.items()
+            for holder, held in shown.items()
         ]
 
     def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
         selection = self._selection
-        wanted = {selection[name] for name in ("category", "addon") if name in selection}
-        came = str(any(ticket.checked_in_at for ticket in tickets)).lower()
+        type_keys = {selection[name] for name in ("category", "addon") if name in selection}
+        checked_in = str(any(ticket.checked_in_at for ticket in tickets)).lower()
         question, _, answer = selection.get("answer", "").partition(":")
         is_of_order = not question or question in (order.answers or {})
         return (
-            wanted <= {ticket.category for ticket in tickets}
-            and selection.get("checked_in", came) == came
+            type_keys <= {ticket.category for ticket in tickets}
+            and selection.get("checked_in", checked_in) == checked_in
             and (
                 is_of_order
                 or any(_has_answer(ticket, question, answer) for ticket in tickets if not ticket.addon_to)
             )
         )
 
-    def _tickets(self, seats: Sequence[SeatOut]) -> str:
-        tickets = {ticket.part_of or ticket.number: ticket.category for ticket in seats}
-        counts = Counter(self._titles.get(key, key) for key in tickets.values())
+    def _tickets(self, held: Sequence[SeatOut]) -> str:
+        type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in held}
+        counts = Counter(self._titles.get(key, key) for key in type_keys.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
-        if spots := [ticket.spot for ticket in seats if ticket.spot]:
-            parts.append(spots_label(spots, self._visitor.language))
+        if seat_keys := [ticket.spot for ticket in held if ticket.spot]:
+            parts.append(spots_label(seat_keys, self._visitor.language))
         return " · ".join(parts)
 
     def _amount(self, order: RegistrationOut, tickets: Sequence[SeatOut], *, is_whole: bool) -> str:
@@ -116,7 +121,7 @@ class PersonRows:
     def _badges(
         self, order: RegistrationOut, tickets: Sequence[SeatOut], *, with_amounts: bool
     ) -> list[Badge]:
-        """The normal case has none."""
+        """Return badges for a notable status, an open balance and check-in."""
         words, payment = self._visitor.text["standing"], order.payment
         status = status_of(self._event, order)
         owes = bool(payment and payment.due_minor > 0 and status != "waitlisted")
@@ -142,7 +147,7 @@ class PersonRows:
 
 
 def status_of(event: EventOut, order: RegistrationOut) -> str:
-    """Orders end with their event."""
+    """Return the order's status, treating active orders of a cancelled event as cancelled."""
     return "cancelled" if event.status == "cancelled" and order.status in ACTIVE else order.status
 
 
@@ -165,7 +170,7 @@ def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]
 
 
 def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:
-    """Tickets without another name are the buyer's."""
+    """Return a ticket's attendee, or the buyer if it names nobody else."""
     attendee = ticket.attendee
     if not attendee or (attendee.name == buyer.name and attendee.email in (None, buyer.email)):
         return buyer
@@ -176,9 +181,9 @@ def _is_named(holder: _Holder, query: str) -> bool:
     return matches_search(f"{holder.name} {holder.email}", query)
 
 
-def _has_answer(ticket: SeatOut, question: str, wanted: str) -> bool:
+def _has_answer(ticket: SeatOut, question: str, type_keys: str) -> bool:
     answer = (ticket.answers or {}).get(question, "")
     return any(
-        fold_name(str(part)) == fold_name(wanted)
+        fold_name(str(part)) == fold_name(type_keys)
         for part in (answer if isinstance(answer, list) else [answer])
     )

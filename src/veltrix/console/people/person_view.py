@@ -1,4 +1,4 @@
-"""The page of an order: what is wrong, tickets, money and history."""
+"""Renders an order's page: alerts, tickets, payments and history."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class TicketRow:
 
 @dataclass(frozen=True, slots=True)
 class HistoryRow:
-    """`remark` is who did it, or what became of a mail."""
+    """An entry in the order's history. `remark` names the actor or a mail's delivery status."""
 
     time: str
     text: str

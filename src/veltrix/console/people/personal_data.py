@@ -1,4 +1,4 @@
-"""What is stored about a person, as a page to read and keep or as a file for programs."""
+"""Exports the personal data stored about a person, as a page or as JSON."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from veltrix.web.requests import Sendable
 
 @dataclass(frozen=True, slots=True)
 class EventData:
-    """What one event has. `answers` are by order and ticket number."""
+    """A person's data in one event. `answers` is keyed by order id, then ticket number."""
 
     kept: KeptEvent
     time_zone: str
@@ -27,30 +27,27 @@ class EventData:
 
 
 class PersonalDataPages:
-    """The handler of this page."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/people/{registration}/data", "personalData", Scope.READ)
     async def data(self, visitor: Visitor) -> Sendable:
-        """Everything that is stored about a person, to give it to them. Members for all events get what all
-        events have."""
+        """Export a person's data, across all events if the member has access to all of them."""
         path, query = api_path(visitor), {}
         event, contact = await read_event(visitor), (await visitor.api.read(RegistrationView, path)).contact
         if contact is not None and contact.email and not visitor.member.events:
             path, query = "/v1/people", {"email": contact.email}
         if visitor.query.get("format") == "json":
             return await visitor.api.send("GET", f"{path}/export", query=query)
-        kept = await visitor.api.read(PersonExport, f"{path}/export", **query)
-        events = [await _event_data(visitor, of_event) for of_event in kept.events]
-        return visitor.page("personal_data.html", event=event, kept=kept, events=events)
+        export = await visitor.api.read(PersonExport, f"{path}/export", **query)
+        events = [await _event_data(visitor, event_export) for event_export in export.events]
+        return visitor.page("personal_data.html", event=event, kept=export, events=events)
 
 
-async def _event_data(visitor: Visitor, kept: KeptEvent) -> EventData:
-    event = await visitor.api.read(EventOut, f"/v1/events/{kept.event}")
-    answers = {order.id: answers_of(visitor, event, order) for order in kept.registrations}
+async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:
+    event = await visitor.api.read(EventOut, f"/v1/events/{export.event}")
+    answers = {order.id: answers_of(visitor, event, order) for order in export.registrations}
     seats = spot_names(
-        visitor, [*kept.seats, *(ticket for order in kept.registrations for ticket in order.seats)]
+        visitor, [*export.seats, *(ticket for order in export.registrations for ticket in order.seats)]
     )
-    return EventData(kept, event.time_zone, titles_of(visitor, event) | seats, answers)
+    return EventData(export, event.time_zone, titles_of(visitor, event) | seats, answers)

@@ -1,4 +1,4 @@
-"""Which people a page's address selects, and the fields that choose them."""
+"""Parses, describes and builds form fields for a selection: the attendee filters in a query string."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _OF_APPLICATIONS: Final = ("applied", "declined")
 
 @dataclass(frozen=True, slots=True)
 class FilterField:
-    """A list to choose from. The first option selects everybody."""
+    """A drop-down filter whose first option selects everybody."""
 
     name: str
     label: str
@@ -31,12 +31,12 @@ class FilterField:
 
 
 def everybody(event: EventOut) -> Fields:
-    """Everybody who comes, or waits for a seat or for the draw. Applicants have a page of their own."""
+    """Return the default selection: registered, waitlisted or in the draw, but not applicants."""
     return {"status": ",".join((*_REGISTERED, "entered") if event.draw else _REGISTERED)}
 
 
 def selection_of(visitor: Visitor) -> Fields:
-    """The selection in the page's address."""
+    """Return the selection in the request's query string."""
     query = visitor.query
     return {name: query[name] for name in SELECTION if query.get(name)}
 

@@ -1,4 +1,4 @@
-"""What a change of ticket type does to an order's money, for the question before it."""
+"""Describes how changing a ticket's type affects the order's balance, for the confirmation page."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from veltrix.domain.statement import Statement, if_moved, statement_of
 
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
-    """Empty if the form names no other ticket type, or no active seat."""
+    """Describe the price difference; empty unless the form names an active ticket and a different type."""
     target = event.spec.category(fields.get("category", ""))
     ticket = next(
         (ticket for ticket in registration.active_seats() if str(ticket.number) == fields.get("seat")), None

@@ -1,4 +1,4 @@
-"""The dialog that ends one kind of ticket for everybody, such as a workshop that does not take place."""
+"""The dialog that discontinues a ticket type for all holders, such as for a cancelled workshop."""
 
 from __future__ import annotations
 
@@ -19,14 +19,12 @@ from veltrix.web.requests import HttpResponse
 
 
 class TicketEndingPages:
-    """Handlers of this page and its form."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/tickets/{category}/end", "endTickets", Scope.WRITE)
     async def choose(self, visitor: Visitor) -> HttpResponse:
-        """How many people it concerns, and what may become of their tickets."""
+        """Show how many people are affected, and offer to cancel or convert their tickets."""
         return await self._page(visitor, {})
 
     @console_form("/events/{event}/tickets/{category}/end", "previewEndOfTickets", Scope.WRITE)
@@ -51,12 +49,12 @@ class TicketEndingPages:
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, key = await read_event(visitor), visitor.call.params["category"]
-        kinds = {ticket_type.key: ticket_type for ticket_type in event.categories}
-        if key not in kinds:
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.categories}
+        if key not in ticket_types:
             raise Problem("not_found")
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-        (counted,) = (total for total in totals.tickets if total.category == key)
-        is_extra = kinds[key].addon_to is not None
+        (type_totals,) = (total for total in totals.tickets if total.category == key)
+        is_extra = ticket_types[key].addon_to is not None
         titles = titles_of(visitor, event)
         return visitor.page(
             "end_tickets.html",
@@ -64,13 +62,13 @@ class TicketEndingPages:
             event=event,
             category=key,
             titles=titles,
-            people=counted.registrations,
+            people=type_totals.registrations,
             others=[
                 (other, titles[other])
-                for other, kind in kinds.items()
+                for other, other_type in ticket_types.items()
                 if other != key
-                and (kind.addon_to is not None) == is_extra
-                and kind.admits == kinds[key].admits
+                and (other_type.addon_to is not None) == is_extra
+                and other_type.admits == ticket_types[key].admits
             ],
             languages=languages_of(visitor, event),
             fields=fields,

@@ -1,4 +1,4 @@
-"""What is wrong with an order, each with the actions that resolve it."""
+"""Builds the alerts on an order's page, each with the actions that resolve it."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _DUPLICATES_SEARCHED: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class Alert:
-    """The first two actions are buttons, the others are in a menu."""
+    """A problem with an order. The first two actions appear as buttons, the rest in a menu."""
 
     title: str
     text: str
@@ -34,7 +34,7 @@ class Alert:
 
 
 async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
-    """The most important first."""
+    """Return an order's alerts, the most important first."""
     contact, words = order.view.contact, visitor.text["asks"]
     if contact is None:
         return []
@@ -213,7 +213,7 @@ class _MoneyAlerts:
         return Alert(title, " ".join(sentences), [*decisions, record, *to_file])
 
     def _previous_holders(self) -> Iterator[str]:
-        """Whose refund it is, if not the holder's. Before the journal, only online payers were known."""
+        """Describe refunds owed to previous holders. Before the journal, only online payers were recorded."""
         payers = {
             online.id: refund.owed_to for online in self._order.online for refund in self._failed([online])
         }
@@ -236,7 +236,7 @@ class _MoneyAlerts:
         return [Action(self._words["bank_file"], href, dialog=False)]
 
     def _is_awaited(self) -> bool:
-        """Whether the organizer waits for what is due. What is paid at the door is missed only afterwards."""
+        """Whether the amount due is expected by now. Payment at the door counts only after the event."""
         payment = self._payment
         if payment.method == "at_door":
             return (

@@ -1,4 +1,4 @@
-"""The settings that only a series has, its passes, and its address: as sentences, and their dialogs."""
+"""Summary rows and dialogs for series-only settings, passes (`cards` in the API) and the series URL."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _OPTIONS: Final = ("booking", "warning", "passes", "dissolve")
 
 
 class Setting(NamedTuple):
-    """A summary row. `dialog`: its link opens a dialog, not a tab."""
+    """A summary row, whose link opens a dialog or, if `dialog` is false, a tab."""
 
     label: str
     value: str
@@ -110,7 +110,7 @@ class SeriesOptionPages:
 
 
 def options_body(fields: Fields) -> dict[str, Any]:
-    """The options that a form has, as fields of the API."""
+    """Convert the submitted series options to a request body."""
     body: dict[str, Any] = {name: bool(fields[name]) for name in ("open", "only_together") if name in fields}
     if (hours := fields.get("changeable_until")) is not None:
         body["changeable_until"] = parse_count(hours) if hours else None
@@ -121,7 +121,7 @@ def options_body(fields: Fields) -> dict[str, Any]:
 
 
 async def settings_of(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -> list[Setting]:
-    """What holds for all occurrences."""
+    """Return the summary rows of the settings that apply to all occurrences."""
     series, words, fmt = whole.series, visitor.text["series"], visitor.fmt
     settings = [Setting(words["repeats"], whole.describe(visitor.language), f"{whole.path}/calendar")]
     if whole.model is None:

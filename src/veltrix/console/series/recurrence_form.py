@@ -42,8 +42,7 @@ _FEBRUARY: Final = 2
 
 
 class Planned(NamedTuple):
-    """What a form says: the fields of the API, the upcoming occurrences with whether they take place, and
-    error messages."""
+    """A parsed form: the request body, (start, is_ticked) for upcoming occurrences, and error messages."""
 
     body: dict[str, Any]
     dates: list[tuple[str, bool]]
@@ -55,7 +54,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     weekday, nth = DAYS[starts.weekday()], (starts.day - 1) // len(DAYS) + 1
     days_left = monthrange(starts.year, starts.month)[1] - starts.day
     is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(DAYS)
-    own = f"{-1 if is_fifth else nth}{weekday}"
+    nth_weekday = f"{-1 if is_fifth else nth}{weekday}"
     weekdays = [day for day in DAYS if fields.get(f"day.{day}")] or [weekday]
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
@@ -71,7 +70,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
         "month_day_or_last": is_fifth
         and starts.day < _LONGEST_MONTH_DAYS
         and f"{monthly};BYMONTHDAY={month_end};BYSETPOS=-1",
-        "month_week": f"{monthly};BYDAY={own}",
+        "month_week": f"{monthly};BYDAY={nth_weekday}",
         "month_last_week": is_last and not is_fifth and f"{monthly};BYDAY=-1{weekday}",
         "month_two_weeks": not is_fifth and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
         "month_last_day": f"{monthly};BYMONTHDAY=-1",
@@ -82,14 +81,14 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
         "month_days": f"{monthly};BYMONTHDAY={','.join(dict.fromkeys(numbers))}",
         "year": "FREQ=YEARLY",
         "year_last_day": starts.month == _FEBRUARY and not days_left and f"{yearly};BYMONTHDAY=-1",
-        "year_week": f"{yearly};BYDAY={own}",
+        "year_week": f"{yearly};BYDAY={nth_weekday}",
         "year_last_week": is_last and not is_fifth and f"{yearly};BYDAY=-1{weekday}",
     }
     return {name: rule for name, rule in rules.items() if rule}
 
 
 def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], language: str) -> dict[str, str]:
-    """The choices of how a series repeats. A rule that none of them gives is the first."""
+    """Return the labels of the recurrence choices, starting with the current rule if no choice matches it."""
     is_kept = fields_of(calendar, zone)["repeat"] == _KEPT
     labels = {_KEPT: describe_recurrence(calendar, language)} if is_kept else {}
     for name, rule in _choices({}, datetime.fromisoformat(calendar.starts)).items():
@@ -132,13 +131,15 @@ def fields_of(calendar: Recurrence, zone: str) -> Fields:
     if "BYMONTHDAY" in parts and not pattern.positions:
         fields["day_numbers"] = parts["BYMONTHDAY"].replace(",", ", ")
     choices = _choices(fields, starts).items()
-    same = (name for name, rule in choices if pattern_of(split_rule(rule), starts) == pattern)
-    return fields | {"repeat": next(same, _KEPT)}
+    matching = (name for name, rule in choices if pattern_of(split_rule(rule), starts) == pattern)
+    return fields | {"repeat": next(matching, _KEPT)}
 
 
 def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
-    """The rule that a form means; empty if it only lists single dates. Of the rule of `calendar`, the days,
-    the interval and the end each stay as they are written unless the form changes them."""
+    """Build the form's recurrence rule; empty if it only lists single dates.
+
+    The days, interval and end of the stored rule each keep their spelling unless the form changes them.
+    """
     starts, shown = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
     parts, repeat = split_rule(calendar.rule), fields.get("repeat", "")
     chosen = _choices(fields, starts).get(repeat)
@@ -169,8 +170,10 @@ def _end_of(fields: Fields) -> dict[str, str]:
 def planned(
     fields: Fields, calendar: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
 ) -> Planned:
-    """What a form says about a series whose stored recurrence is `calendar`. `now` is local. New occurrences
-    start `moved` later than planned, so an added one is planned that much earlier."""
+    """Apply the form to the stored recurrence `calendar`. `now` is the local time.
+
+    New occurrences start `moved` later than planned, so an added date is planned that much earlier.
+    """
     rule = rule_of(fields, calendar, zone)
     by_rule = _upcoming(Recurrence(calendar.starts, rule), zone, now)
     boxes = {
@@ -190,17 +193,17 @@ def planned(
         return Planned({"rule": rule}, [], [words["no_rule"]])
     stored = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
     dates = [(at, boxes.get(at, not is_excluded(datetime.fromisoformat(at), stored))) for at in sorted(shown)]
-    lifted = {name for at, ticked in dates if ticked for name in (at, at[:10])}
-    without = [exception for exception in stored if exception not in lifted]
+    included = {name for at, ticked in dates if ticked for name in (at, at[:10])}
+    without = [exception for exception in stored if exception not in included]
     without += [
         at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), without)
     ]
     return Planned({"rule": rule, "dates": list(further), "without": without}, dates, [])
 
 
-def _upcoming(written: Recurrence, zone: str, now: datetime) -> set[str] | None:
+def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | None:
     """The upcoming times of a recurrence; None if it is invalid."""
-    calendar = read_recurrence(written, zone)
+    calendar = read_recurrence(recurrence, zone)
     if any(validate_recurrence(calendar, zone)):
         return None
     starts = expand_recurrence(calendar, zone, now, limits.SERIES_AHEAD_DAYS)

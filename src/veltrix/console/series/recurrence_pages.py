@@ -103,8 +103,7 @@ class RecurrencePages:
 
     @console_form("/events/{event}/days/plan", "saveDays", Scope.WRITE)
     async def save_days(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Show the days, or replace those of the draft once they have been seen. All last as long as the
-        first."""
+        """Preview a draft's days or, once confirmed, save them with the duration of the first day."""
         event = await read_event(visitor)
         if event.status != "draft":
             return visitor.go(f"/console/events/{event.id}/days")
@@ -223,11 +222,11 @@ async def _form(
     visitor: Visitor, subject: _Subject, fields: Fields, problem: Problem | None = None, fault: str = ""
 ) -> HttpResponse:
     plan, words = subject.plan(visitor, fields), visitor.text["series"]
-    wanted = [at for at, ticked in plan.dates if ticked and not subject.is_cancelled(at)]
-    course = await _course_events(visitor, subject, wanted)
+    ticked_starts = [at for at, ticked in plan.dates if ticked and not subject.is_cancelled(at)]
+    course = await _course_events(visitor, subject, ticked_starts)
     faults = visitor.faults(problem)
     is_endless = fields.get("end") == "never" and fields.get("repeat") != "none"
-    create = words["create"] if is_endless or len(wanted) <= 1 else words["create_dates"]
+    create = words["create"] if is_endless or len(ticked_starts) <= 1 else words["create_dates"]
     return visitor.page(
         "repeat.html",
         problem,
@@ -249,12 +248,14 @@ async def _form(
             )
             for at, ticked in plan.dates
         ],
-        count=len(wanted),
-        outline=_outline(visitor, subject, wanted),
+        count=len(ticked_starts),
+        outline=_outline(visitor, subject, ticked_starts),
         edits_dates=bool(subject.series or plan.body.get("dates") or plan.body.get("without")),
-        submit=words["save"] if subject.series or subject.is_for_days else create.format(count=len(wanted)),
-        removes_booked=not plan.faults and not subject.booked <= set(wanted),
-        not_in_course=subject.is_booked_course and any(at not in subject.known for at in wanted),
+        submit=words["save"]
+        if subject.series or subject.is_for_days
+        else create.format(count=len(ticked_starts)),
+        removes_booked=not plan.faults and not subject.booked <= set(ticked_starts),
+        not_in_course=subject.is_booked_course and any(at not in subject.known for at in ticked_starts),
         course=prices_for(visitor, course) if len(course) > 1 else [],
         groups=choice_groups(subject.calendar, subject.zone, words, visitor.language),
         positions=position_labels(visitor.language),
@@ -262,22 +263,22 @@ async def _form(
     )
 
 
-def _outline(visitor: Visitor, subject: _Subject, wanted: list[str]) -> str:
-    """The first days and the last."""
+def _outline(visitor: Visitor, subject: _Subject, ticked_starts: list[str]) -> str:
+    """Summarize the dates by naming the first few and the last."""
 
     def day(at: str) -> str:
         return visitor.fmt.day(subject.starts(at), subject.zone, weekday=True, short=True)
 
-    if len(wanted) <= _NAMED_DATES:
-        return " · ".join(map(day, wanted))
-    return f"{' · '.join(map(day, wanted[: _NAMED_DATES - 1]))} … {day(wanted[-1])}"
+    if len(ticked_starts) <= _NAMED_DATES:
+        return " · ".join(map(day, ticked_starts))
+    return f"{' · '.join(map(day, ticked_starts[: _NAMED_DATES - 1]))} … {day(ticked_starts[-1])}"
 
 
-async def _course_events(visitor: Visitor, subject: _Subject, wanted: list[str]) -> list[EventOut]:
-    """The events that the course would consist of. The last stands for new ones."""
+async def _course_events(visitor: Visitor, subject: _Subject, ticked_starts: list[str]) -> list[EventOut]:
+    """Return the course's events after the change, using the last event as a stand-in for new dates."""
     series = subject.series
     events = await events_of_course(visitor, series.id) if series and series.only_together else {}
     if not events:
         return []
     past = [event for at, event in events.items() if at <= f"{subject.now:{LOCAL_TIME_FORMAT}}"]
-    return past + [events.get(at) or events[max(events)] for at in wanted]
+    return past + [events.get(at) or events[max(events)] for at in ticked_starts]

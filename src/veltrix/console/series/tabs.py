@@ -1,5 +1,7 @@
-"""The tabs that a series has of its own: its occurrences, and the people and money of them all. Tickets and
-settings are those of events (see `common.whole_series`)."""
+"""The series tabs for occurrences, attendees and money.
+
+The ticket and settings tabs reuse the event pages (see `common.whole_series`).
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,10 @@ _ACTIVE: Final = "confirmed,held,waitlisted"
 
 
 class DateRow(NamedTuple):
-    """`time` is empty if it is the usual one. `check_in` is the link to the door, on the day itself."""
+    """A row for an occurrence.
+
+    `time` is empty if it is the usual one; `check_in` is a link on the day itself.
+    """
 
     date: SeriesDateOut
     day: str
@@ -80,7 +85,7 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
     async def people(self, visitor: Visitor) -> HttpResponse:
-        """A row for each person, with their occurrences. A page covers as many as fit its limits."""
+        """List the attendees of one page of occurrences, with one row per person."""
         whole, query = await visitor.enter_series(), visitor.query
         is_past, search = _is_past(whole, query), query.get("q", "").strip()
         page = await _dates(visitor, whole, is_past, _ROWS, query.get("cursor", ""))

@@ -1,1 +1,1 @@
-"""Everything about an event that is chosen before people register."""
+"""Pages for setting up an event: settings, questions, translations, copying and opening the sale."""

@@ -1,4 +1,4 @@
-"""Copies of events: the page asks for what must change, and everything with a date moves along."""
+"""The page that duplicates an event, shifting all its dates by the same offset."""
 
 from __future__ import annotations
 
@@ -33,14 +33,12 @@ _YEAR: Final = timedelta(weeks=52)
 
 
 class CopyPages:
-    """Handlers of copies."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
     async def ask(self, visitor: Visitor) -> HttpResponse:
-        """What differs in the copy. The dates are as the event's, in a later year if it is over."""
+        """Show the copy form with the event's dates, moved to a later year if the event is over."""
         event = await read_event(visitor)
         starts, ends = next_times(event.starts_at, event.ends_at, self.console.clock.now_ms())
         times = {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
@@ -56,20 +54,24 @@ class CopyPages:
             return await self._page(visitor, event, fields, invalid_body(), faults)
         key = fields.get("key", "")
         try:
-            made = await create(visitor, copy_of(event, fields), key)
+            copy_id = await create(visitor, copy_of(event, fields), key)
         except Problem as problem:
             names = {"starts_at": "begins", "ends_at": "ends", "days": "begins", "draw": "draw_closes"}
-            found = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
-            faults = {names.get(name, name): text for name, text in found.items()}
+            errors = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
+            faults = {names.get(name, name): text for name, text in errors.items()}
             return await self._page(visitor, event, fields, problem, faults)
-        look = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
-        if own := {name: text for name in BrandingIn.__struct_fields__ if (text := getattr(look, name))}:
-            await visitor.api.put(f"/v1/events/{made}/branding", own)
+        branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
+        if overrides := {
+            name: text for name in BrandingIn.__struct_fields__ if (text := getattr(branding, name))
+        }:
+            await visitor.api.put(f"/v1/events/{copy_id}/branding", overrides)
         if fields.get("messages"):
-            move = _mover(event, fields)
-            for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), move)):
-                await visitor.api.post(f"/v1/events/{made}/messages", message, key=f"{key}/message/{number}")
-        return visitor.go(f"/console/events/{made}", "copied")
+            shift = _mover(event, fields)
+            for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), shift)):
+                await visitor.api.post(
+                    f"/v1/events/{copy_id}/messages", message, key=f"{key}/message/{number}"
+                )
+        return visitor.go(f"/console/events/{copy_id}", "copied")
 
     @staticmethod
     async def _page(
@@ -96,12 +98,12 @@ def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, dat
 
 def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     """The request body for the copy. Old codes that cannot be read are left out unless they were typed."""
-    codes = {each.id: fields.get(f"code.{each.id}", "") for each in event.access_codes or ()}
+    codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
     original = event_json(event)
     body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _mover(event, fields))
     title = worded(original["title"], fields["title"], original)
-    same = fields["title"].strip() == event.title.values[event.title.default]
-    slug = event.slug if same else short_name(fields["title"]) or "event"
+    has_same_title = fields["title"].strip() == event.title.values[event.title.default]
+    slug = event.slug if has_same_title else short_name(fields["title"]) or "event"
     times: dict[str, Any] = times_of(fields)
     if body.get("days"):
         delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event.starts_at)
@@ -112,7 +114,7 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
 
 
 def _mover(event: EventOut, fields: Fields) -> Callable[[str], str]:
-    """Moves a time by as many days as the event, at the same hour of its time zone."""
+    """Return a function that shifts times by as many days as the event moves, keeping the local hour."""
     begins = datetime.fromisoformat(fields["begins"]).date()
     return instant_shifter(event.time_zone, begins - datetime.fromisoformat(event.starts_at).date())
 

@@ -1,7 +1,7 @@
-"""Converts an event to the fields of its settings form, and submitted fields to the changes they mean.
+"""Converts an event to settings form fields, and submitted fields to a merge patch.
 
-The API replaces lists as a whole, so a change sends the event's own entries again, with what the form shows
-of them replaced. `Patch.places` says which entry of a list came from which row, to show faults there.
+The API replaces lists as a whole, so a patch resends unchanged entries. `Patch.places` maps JSON pointers to
+form fields, so that errors appear at the right input.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _HOLDS: Final = {
 }
 """How long tickets are usually held for online payment."""
 _DAYS: Final = {"days": 14, "ends_days": 0}
-"""How long they are usually held for a transfer, and how long before the event transfers end."""
+"""Default days to pay by bank transfer, and days before the event at which transfers end."""
 _UNPAID: Final = {
     "network_percent": limits.UNPAID_NETWORK_PERCENT,
     "mailbox_seats": limits.UNPAID_MAILBOX_SEATS,
@@ -48,7 +48,7 @@ class Patch(NamedTuple):
 
 
 def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
-    """The form's fields as the event has them."""
+    """Return the form fields for the event's current settings."""
     zone = event["time_zone"]
     window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
     payment = event["payment"] or {"at_door": False, "transfer": None, "online": None}
@@ -63,7 +63,10 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
         "time_zone": zone,
         "begins": event["starts_at"][:16],
         "ends": event["ends_at"][:16],
-        **{f"language.{each}": _check(each in (event["languages"] or offered)) for each in LANGUAGES},
+        **{
+            f"language.{language}": _check(language in (event["languages"] or offered))
+            for language in LANGUAGES
+        },
         "opens": _local(window["opens_at"], zone),
         "closes": _local(window["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
@@ -91,11 +94,10 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
 
 
 def patch_of(fields: Fields, event: _EVENT, offered: tuple[str, ...]) -> Patch:
-    """What the fields change. Everything else is left out, so that it stays exactly as it is. `offered` are
-    the organizer's languages."""
-    wanted, unchanged = _everything(fields, event), _everything(fields_of(event, offered), event).body
-    changes = {name: value for name, value in wanted.body.items() if unchanged.get(name, ...) != value}
-    return Patch(changes, wanted.places)
+    """Return a patch with only the changed settings. `offered` are the organizer's languages."""
+    submitted, unchanged = _everything(fields, event), _everything(fields_of(event, offered), event).body
+    changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
+    return Patch(changes, submitted.places)
 
 
 def _everything(fields: Fields, event: _EVENT) -> Patch:
@@ -109,7 +111,7 @@ def _everything(fields: Fields, event: _EVENT) -> Patch:
 
 
 def _about(fields: Fields, event: _EVENT) -> Patch:
-    """What it is called, when it is and where."""
+    """Parse the title, description, times, venue and languages."""
     names = ("title", "description", "venue")
     texts = {name: worded(event[name], fields.get(name, ""), event) for name in names}
     for name, text in texts.items():
@@ -117,7 +119,7 @@ def _about(fields: Fields, event: _EVENT) -> Patch:
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
     body = texts | {"time_zone": fields.get("time_zone", ""), **_times(fields, event)}
     body["join_url"] = fields.get("join_url", "").strip() or None
-    body["languages"] = [each for each in LANGUAGES if fields.get(f"language.{each}")]
+    body["languages"] = [language for language in LANGUAGES if fields.get(f"language.{language}")]
     return Patch(body, {"/starts_at": "begins", "/ends_at": "ends"})
 
 
@@ -133,7 +135,7 @@ def _times(fields: Fields, event: _EVENT) -> dict[str, str]:
 
 
 def _rules(fields: Fields, event: _EVENT) -> Patch:
-    """When people can register, and what they may do."""
+    """Parse the sale period, waitlist, refund steps, reminders and answer retention."""
     zone, size = event["time_zone"], fields.get("waitlist", "").strip()
     window = {
         "opens_at": typed_instant(fields.get("opens", ""), zone),
@@ -162,7 +164,7 @@ def _winners_days(event: _EVENT) -> int:
 
 
 def _draw(fields: Fields, event: _EVENT) -> Patch:
-    """A time that was not edited stays as it is, with its seconds."""
+    """Parse the draw settings. An unedited closing time keeps its seconds."""
     zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
     if fields.get("draw_closes") != _local(closes_at, zone):
         closes_at = typed_instant(fields.get("draw_closes", ""), zone)
@@ -176,17 +178,17 @@ def _draw(fields: Fields, event: _EVENT) -> Patch:
 
 
 def _payment(fields: Fields, event: _EVENT) -> Patch:
-    """How people pay: online, by bank transfer, at the door, or as they choose."""
-    known = event["payment"] or {}
-    given = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
+    """Parse the payment methods."""
+    current = event["payment"] or {}
+    account = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
     transfer = None
     if fields.get("transfer"):
-        transfer = (known.get("transfer") or {}) | given | _wholes(fields, _DAYS)
+        transfer = (current.get("transfer") or {}) | account | _wholes(fields, _DAYS)
     online = _wholes(fields, _HOLDS) if fields.get("online") else None
-    ways = {"transfer": transfer, "online": online}
-    ways |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
-    body = known | ways if any(map(fields.get, WAYS_TO_PAY)) else None
-    places = {f"/payment/transfer/{name}": name for name in (*given, *_DAYS)}
+    methods = {"transfer": transfer, "online": online}
+    methods |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
+    body = current | methods if any(map(fields.get, WAYS_TO_PAY)) else None
+    places = {f"/payment/transfer/{name}": name for name in (*account, *_DAYS)}
     return Patch({"payment": body}, places | {f"/payment/online/{name}": name for name in _HOLDS})
 
 
@@ -195,9 +197,11 @@ def _unpaid(fields: Fields, event: _EVENT) -> Patch:
     return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID})
 
 
-def _wholes(fields: Fields, usual: Mapping[str, int]) -> dict[str, Any]:
-    """The numbers in some inputs, and the usual ones for those that are empty."""
-    return {name: parse_count(fields.get(name, "").strip() or str(each)) for name, each in usual.items()}
+def _wholes(fields: Fields, defaults: Mapping[str, int]) -> dict[str, Any]:
+    """Parse integer fields, using the defaults for empty ones."""
+    return {
+        name: parse_count(fields.get(name, "").strip() or str(default)) for name, default in defaults.items()
+    }
 
 
 def _setting_text(value: int | None) -> str:

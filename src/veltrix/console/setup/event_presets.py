@@ -1,4 +1,4 @@
-"""What new events of common kinds begin with: tickets and questions, in the event's languages."""
+"""Presets for new events: default ticket types and questions, in the event's languages."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.texts import texts
 
 _EARLY: Final = timedelta(days=60)
-"""The early price ends so long before the event, if that leaves people enough time."""
+"""How long before the event the early price ends."""
 _EARLY_LEAST: Final = timedelta(days=14)
 _WHOLE: Final = 100
 
 
 class PresetTicketType(NamedTuple):
-    """A kind of ticket; `share` is its part of the price in percent."""
+    """A preset ticket type. `share` is its percentage of the regular price."""
 
     key: str
     share: int = _WHOLE
 
 
 class Question(NamedTuple):
-    """A question. With `choices` one of them is the answer. `each`: it is asked for every ticket."""
+    """A preset question, asked once per order or for every ticket."""
 
     key: str
     kind: str = "text"
@@ -33,8 +33,7 @@ class Question(NamedTuple):
 
 
 class Kind(NamedTuple):
-    """A common kind of event. `hours` is how long it usually lasts. `rules` are further fields of the
-    event."""
+    """A preset for a kind of event. `hours` is its default duration, and `rules` are further settings."""
 
     hours: int
     seats: int
@@ -75,8 +74,11 @@ USUAL: Final = "meetup"
 def beginning(
     name: str, languages: Sequence[str], seats: object, price: Mapping[str, Any], early_until: str | None
 ) -> dict[str, Any]:
-    """The fields of an event of this kind. `price` is that of a regular ticket. The first language is the
-    main one. `early_until`: when the early price ends, if there is one."""
+    """Return the event fields of the named preset.
+
+    `price` is the regular price, and `early_until` the end of the early price, if any. The first language is
+    the default.
+    """
     kind = KINDS[name]
     return {
         "pools": [{"key": "all", "capacity": seats}],
@@ -87,26 +89,31 @@ def beginning(
 
 
 def early_end(begins: datetime, now: datetime) -> datetime | None:
-    """When an early price ends; None if the event is too near for one."""
+    """Return the end of the early price; None if the event is too soon for one."""
     end = (begins - _EARLY).replace(hour=0, minute=0)
     return end if end - now >= _EARLY_LEAST else None
 
 
 def kept_translations(before: Mapping[str, Any], text: str) -> dict[str, str]:
-    """What stays of a text's other languages when it is changed to this one in its first: all but the words
-    that an event began with, because nobody wrote them for the new text."""
+    """Return the translations to keep when a text's default language is set to `text`.
+
+    If the text changes, preset translations are dropped, because they no longer match it.
+    """
     main = before["default"]
-    others = {language: each for language, each in before["values"].items() if language != main}
+    others = {language: translation for language, translation in before["values"].items() if language != main}
     if text == before["values"][main]:
         return others
-    return {language: each for language, each in others.items() if each not in _standard(language)}
+    return {
+        language: translation
+        for language, translation in others.items()
+        if translation not in _standard(language)
+    }
 
 
 @lru_cache
 def _standard(language: str) -> frozenset[str]:
-    """The words that new events begin with."""
-    known = texts(language, "console")
-    return frozenset((*known["event_tickets"].values(), *known["event_questions"].values()))
+    words = texts(language, "console")
+    return frozenset((*words["event_tickets"].values(), *words["event_questions"].values()))
 
 
 def _tickets(
@@ -114,21 +121,21 @@ def _tickets(
 ) -> list[dict[str, Any]]:
     """The tickets with their prices. A free event has one kind of ticket."""
     minor, currency = price["amount_minor"], price["currency"]
-    free = not isinstance(minor, int) or not minor
-    made: list[dict[str, Any]] = []
-    for each in (PresetTicketType("ticket"),) if free else kind.tickets:
-        part = minor if free else _part(minor, each.share, currency)
-        ticket: dict[str, Any] = {"key": each.key, "pools": ["all"]}
-        ticket |= {"title": standard_text(languages, "event_tickets", each.key)}
-        ticket |= {"price": {"amount_minor": part, "currency": currency}}
-        if each.key == "early":
+    is_free = not isinstance(minor, int) or not minor
+    ticket_types: list[dict[str, Any]] = []
+    for preset in (PresetTicketType("ticket"),) if is_free else kind.tickets:
+        price_minor = minor if is_free else _part(minor, preset.share, currency)
+        ticket_type: dict[str, Any] = {"key": preset.key, "pools": ["all"]}
+        ticket_type |= {"title": standard_text(languages, "event_tickets", preset.key)}
+        ticket_type |= {"price": {"amount_minor": price_minor, "currency": currency}}
+        if preset.key == "early":
             if early_until is None:
                 continue
-            ticket["closes_at"] = early_until
-        elif made and made[-1]["key"] == "early":
-            ticket["after"] = "early"
-        made.append(ticket)
-    return made
+            ticket_type["closes_at"] = early_until
+        elif ticket_types and ticket_types[-1]["key"] == "early":
+            ticket_type["after"] = "early"
+        ticket_types.append(ticket_type)
+    return ticket_types
 
 
 def _part(minor: int, share: int, currency: str) -> int:
@@ -144,7 +151,9 @@ def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
         "label": standard_text(languages, "event_questions", question.key),
         "kind": question.kind,
         "scope": "seat" if question.each else "registration",
-        "choices": {each: standard_text(languages, "event_questions", each) for each in question.choices},
+        "choices": {
+            choice: standard_text(languages, "event_questions", choice) for choice in question.choices
+        },
     }
 
 
@@ -152,8 +161,8 @@ def standard_text(languages: Sequence[str], *path: str) -> dict[str, Any]:
     """A text in all languages of the event."""
     values = {}
     for language in languages:
-        found: Any = texts(language, "console")
+        entry: Any = texts(language, "console")
         for name in path:
-            found = found[name]
-        values[language] = found
+            entry = entry[name]
+        values[language] = entry
     return {"default": languages[0], "values": values}

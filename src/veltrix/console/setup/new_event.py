@@ -26,7 +26,7 @@ ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 
 
 async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
-    """Create an event, with a number in its address if that is taken; its id. Raises `Problem`."""
+    """Create an event and return its id, numbering the slug if it is taken. Raises `Problem`."""
     slug = body["slug"]
     for number in range(2, _TAKEN_MAX):
         try:
@@ -39,17 +39,17 @@ async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
 
 
 def missing(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
-    """What the form still needs, by field, in the words of the page."""
-    times, found = times_of(fields), {}
+    """Return error messages by field for a missing title, time or payment method."""
+    times, faults = times_of(fields), {}
     if not fields.get("title", "").strip():
-        found["title"] = words["needs_title"]
+        faults["title"] = words["needs_title"]
     if not all(times.values()):
-        found["begins"] = words["needs_begin"]
+        faults["begins"] = words["needs_begin"]
     elif times["ends_at"] <= times["starts_at"]:
-        found["ends"] = words["ends_before"]
+        faults["ends"] = words["ends_before"]
     if _price(fields)["amount_minor"] and not any(map(fields.get, WAYS_TO_PAY)):
-        found["pay"] = words["needs_pay"]
-    return found
+        faults["pay"] = words["needs_pay"]
+    return faults
 
 
 def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
@@ -85,12 +85,12 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
 
 
 def _price(fields: Fields) -> dict[str, Any]:
-    """The form hides the price of a free event, but still sends it."""
+    """Parse the price, ignoring the hidden price field of a free event."""
     return price_of(fields | {"price": ""} if fields.get("kind") == FREE else fields, "price")
 
 
 def payment_of(fields: Fields) -> dict[str, Any]:
-    """How people pay."""
+    """Parse the payment methods."""
     transfer = None
     if fields.get("transfer"):
         transfer = {name: fields.get(name, "").strip() for name in ACCOUNT_FIELDS}
@@ -100,14 +100,16 @@ def payment_of(fields: Fields) -> dict[str, Any]:
 
 def languages_of(fields: Fields) -> list[str]:
     """The event's languages, first the one that its texts are written in: that of the page, if possible."""
-    chosen = [each for each in LANGUAGES if fields.get(f"language.{each}")]
+    chosen = [language for language in LANGUAGES if fields.get(f"language.{language}")]
     page = fields.get("lang", LANGUAGES[0])
-    return sorted(chosen, key=lambda each: each != page) or [page]
+    return sorted(chosen, key=lambda language: language != page) or [page]
 
 
 def times_of(fields: Fields) -> dict[str, str]:
-    """Start and end. An end that is left out is as usual for this kind of event, and one that seems to be
-    before the start is on the next day."""
+    """Parse the start and end.
+
+    A missing end follows from the preset; an overnight end moves to the next day.
+    """
     begins, ends = fields.get("begins", ""), fields.get("ends", "")
     with suppress(ValueError, OverflowError, TypeError):
         start = datetime.fromisoformat(begins)
@@ -121,19 +123,23 @@ def times_of(fields: Fields) -> dict[str, str]:
 
 
 def from_earlier_form(fields: Fields) -> Fields:
-    """The fields of a form that was begun in release 0.3: it asked for day and times on their own, and for
-    kinds of tickets. The price is that of the first."""
+    """Convert a form saved by release 0.3, which had separate day and time fields and ticket rows.
+
+    The price is taken from the first ticket row.
+    """
     if "day" not in fields:
         return dict(fields)
-    made = {name: text for name, text in fields.items() if not re.fullmatch(r"t\d+\..*|rows|ticket", name)}
-    day, last = made.pop("day"), made.pop("last_day", "")
-    made["begins"] = f"{day}T{made.pop('starts', '')}"
-    made["ends"] = f"{last or day}T{made['ends']}" if made.get("ends") else ""
-    return made | {"price": fields.get("t0.price", ""), "at_door": "1" if fields.get("t0.price") else ""}
+    converted = {
+        name: text for name, text in fields.items() if not re.fullmatch(r"t\d+\..*|rows|ticket", name)
+    }
+    day, last = converted.pop("day"), converted.pop("last_day", "")
+    converted["begins"] = f"{day}T{converted.pop('starts', '')}"
+    converted["ends"] = f"{last or day}T{converted['ends']}" if converted.get("ends") else ""
+    return converted | {"price": fields.get("t0.price", ""), "at_door": "1" if fields.get("t0.price") else ""}
 
 
 def _early_until(starts_at: str, zone: str, now: datetime) -> str | None:
-    """When the early price of an event ends."""
+    """Return the end of the early price in ISO 8601, or None if there is none."""
     try:
         end = early_end(datetime.fromisoformat(starts_at).replace(tzinfo=ZoneInfo(zone)), now)
     except (ValueError, OSError, OverflowError, ZoneInfoNotFoundError):

@@ -1,4 +1,4 @@
-"""What is new about a date of a series, with the values before and now as people read them."""
+"""Formats the changed settings of an occurrence as readable old and new values."""
 
 from __future__ import annotations
 
@@ -17,34 +17,34 @@ _HOURS_OF_DAY: Final = 24
 
 
 class NewValue(NamedTuple):
-    """A field of the API that has changed. `now` alone says so if no value tells the difference."""
+    """A changed API field. If both values format alike, `before` is empty and `now` is a generic text."""
 
     name: str
     before: str
     now: str
 
 
-def new_values(visitor: Visitor, event: Mapping[str, Any], found: Mapping[str, Any]) -> list[NewValue]:
-    """The fields in which an event differs from the later dates, as the preview of their change has them."""
-    values, made = _Values(visitor, event), []
-    for name in found["fields"]:
-        old, new = found["before"].get(name), event.get(name)
+def new_values(visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]) -> list[NewValue]:
+    """Return the fields in which an event differs from later occurrences, according to the API's preview."""
+    values, changes = _Values(visitor, event), []
+    for name in preview["fields"]:
+        old, new = preview["before"].get(name), event.get(name)
         before, now = values.shown(name, old, new), values.shown(name, new, old)
         if before == now:
             before, now = "", values.words["other"]
-        made.append(NewValue(name, before, now))
-    return made
+        changes.append(NewValue(name, before, now))
+    return changes
 
 
 def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
-    """What a merge patch changes about an event, as far as people can read it."""
+    """Return the visible changes that a merge patch makes to an event."""
     values, after = _Values(visitor, event), merge_patch(event, patch)
-    found = []
+    changes = []
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), after.get(name)
         if (before := values.shown(name, old, new)) != (now := values.shown(name, new, old)):
-            found.append(NewValue(name, before, now))
-    return found
+            changes.append(NewValue(name, before, now))
+    return changes
 
 
 class _Values:
@@ -57,7 +57,7 @@ class _Values:
         self.words: Mapping[str, str] = visitor.text["later"]
 
     def shown(self, name: str, value: Any, other: Any) -> str:
-        """A value, where it differs from another one."""
+        """Format a value. Of lists and translations, only the parts that differ from `other` are included."""
         if name in ("returning_until", "reminders"):
             default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
             hours = default if value is None else value if isinstance(value, list) else [value]
@@ -71,14 +71,14 @@ class _Values:
         if isinstance(value, dict):
             return self._of_dict(name, value, other or {})
         if isinstance(value, list):
-            new = [each for each in value if each not in (other or ())]
+            new = [item for item in value if item not in (other or ())]
             return ", ".join(self._items(name, new)) or _NOTHING
         return str(value)
 
     def _of_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
         if "values" in value:
-            known = other.get("values", {})
-            return " / ".join(text for tag, text in value["values"].items() if text != known.get(tag))
+            other_values = other.get("values", {})
+            return " / ".join(text for tag, text in value["values"].items() if text != other_values.get(tag))
         if name == "payment":
             return ", ".join(self._ways(value))
         if name == "form":
@@ -96,30 +96,33 @@ class _Values:
             yield words["at_door"]
 
     def _places(self, pool: Mapping[str, Any]) -> str:
-        """A number of places; if there are several, with the tickets that take them."""
-        takers = [each for each in self._event["categories"] if pool["key"] in each["pools"]]
-        if len(self._event["pools"]) == 1 or not takers:
+        """Format a pool's capacity, naming its ticket types if the event has several pools."""
+        ticket_types = [
+            ticket_type for ticket_type in self._event["categories"] if pool["key"] in ticket_type["pools"]
+        ]
+        if len(self._event["pools"]) == 1 or not ticket_types:
             return str(pool["capacity"])
-        return f"{pool['capacity']} ({', '.join(best(each['title'], self._visitor) for each in takers)})"
+        titles = ", ".join(best(ticket_type["title"], self._visitor) for ticket_type in ticket_types)
+        return f"{pool['capacity']} ({titles})"
 
     def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
-        for each in items:
-            if not isinstance(each, dict):
-                yield str(each)
+        for item in items:
+            if not isinstance(item, dict):
+                yield str(item)
             elif name == "categories":
                 colon = texts(self._visitor.language, "formats")["colon"]
-                yield f"{best(each['title'], self._visitor)}{colon} {self._price(each)}"
+                yield f"{best(item['title'], self._visitor)}{colon} {self._price(item)}"
             elif name == "pools":
-                yield self._places(each)
+                yield self._places(item)
             elif name == "refund_steps":
-                rate = format_percent(each["percent"] * 100, self._visitor.language)
-                yield f"{rate} ({self._hours(each['hours'])})"
+                rate = format_percent(item["percent"] * 100, self._visitor.language)
+                yield f"{rate} ({self._hours(item['hours'])})"
             elif name == "windows":
-                edges = (each["opens_at"], each["closes_at"])
+                edges = (item["opens_at"], item["closes_at"])
                 yield " – ".join(self._visitor.fmt.when(at, self._zone) if at else "" for at in edges).strip()
             else:
                 title = (
-                    each.get("title") or each.get("label") or each.get("code") or each.get("key", _NOTHING)
+                    item.get("title") or item.get("label") or item.get("code") or item.get("key", _NOTHING)
                 )
                 yield title if isinstance(title, str) else best(title, self._visitor)
 

@@ -1,4 +1,4 @@
-"""Previews a draft, and opens its sale once its checklist allows. The API opens events without asking."""
+"""Previews a draft and opens its sale. Only the console enforces the checklist; the API does not."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class OpeningPages:
 
     @console_page("GET", "/events/{event}/opening", "opening", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
-        """With `?all=1` for all drafts of the event's series."""
+        """Show the checklist for opening the sale; with `?all=1`, for all drafts of the series."""
         return await _dialog(visitor, visitor.query)
 
     @console_form("/events/{event}/opening", "openEvent", Scope.WRITE)

@@ -17,7 +17,7 @@ from veltrix.schemas.events import EventOut
 
 
 async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> None:
-    """Raises `Problem`."""
+    """Save the seller details, VAT rate and refund terms. Raises `Problem`."""
     is_taxed, returning = fields["tax"] != "none", fields.get("returning") != "no"
     hundredths = parse_percent(fields.get("percent", ""), fields["lang"]) if is_taxed else 0
     rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
@@ -26,7 +26,7 @@ async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> Non
     if details and reason and not is_taxed and visitor.api.may(Scope.ADMIN):
         await save_exemption_reason(visitor, details, reason)
     changes = {
-        "categories": [_taxed(event, category, rate) for category in event_json(event)["categories"]],
+        "categories": [_taxed(event, ticket_type, rate) for ticket_type in event_json(event)["categories"]],
         "returning": returning,
         "returning_until": returning_until(fields) if returning else None,
         "refund_steps": refund_steps(fields) if returning else [],
@@ -36,19 +36,19 @@ async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> Non
 
 
 async def _save_seller(visitor: Visitor, event_id: str, fields: Fields) -> None:
-    """For all events of the organizer, if the member may change them."""
+    """Save missing seller details for the organizer or, if the member is restricted, for this event."""
     missing = await missing_seller_details(visitor, event_id)
     if changes := {name: branding_text(name, fields[name]) for name in missing if fields.get(name)}:
         path = f"/v1/events/{event_id}/branding" if visitor.member.events else "/v1/branding"
         await save_branding(visitor, await visitor.api.read(BrandingOut, path), changes, path)
 
 
-def _taxed(event: EventOut, category: dict[str, Any], rate: object) -> dict[str, Any]:
-    """The rate replaces the event's highest. Where no VAT is due, no part of a price has any."""
+def _taxed(event: EventOut, ticket_type: dict[str, Any], rate: object) -> dict[str, Any]:
+    """Apply `rate` to a paid ticket type with the event's highest rate. A rate of 0 removes all VAT."""
     if not rate:
-        parts = [part | {"tax_percent": 0} for part in category["tax_parts"]]
-        return category | {"tax_percent": 0, "tax_parts": parts}
+        parts = [part | {"tax_percent": 0} for part in ticket_type["tax_parts"]]
+        return ticket_type | {"tax_percent": 0, "tax_parts": parts}
     highest = max(other.tax_percent for other in event.categories)
-    if category["price"]["amount_minor"] and category["tax_percent"] == highest:
-        return category | {"tax_percent": rate}
-    return category
+    if ticket_type["price"]["amount_minor"] and ticket_type["tax_percent"] == highest:
+        return ticket_type | {"tax_percent": rate}
+    return ticket_type

@@ -17,7 +17,10 @@ _NAMES: Final = ("time", "title", "details")
 
 
 def fields_of(programme: list[dict[str, Any]]) -> Fields:
-    """Items have no ids. Their content is their key, so a change to one that was just changed conflicts."""
+    """Convert the programme to form fields.
+
+    Items have no ids, so a content hash serves as the key, and concurrent edits of an item conflict.
+    """
     fields: Fields = {}
     for row, item in enumerate(programme):
         values = {"day": str(item["day"]), "time": item["time"]}
@@ -28,22 +31,22 @@ def fields_of(programme: list[dict[str, Any]]) -> Fields:
 
 
 def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    """The programme that the fields mean, sorted by time, and the inputs by JSON pointer."""
+    """Parse the programme, sorted by time. Return the patch and the field names by JSON pointer."""
     stored = {str(row): item for row, item in enumerate(event["programme"])}
     rows: dict[int, dict[str, Any]] = {}
     for row in (int(match[1]) for match in map(_ROW.fullmatch, fields) if match):
-        typed = {name: fields.get(f"r{row}.{name}", "").strip() for name in _NAMES}
-        if not any(typed.values()):
+        submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _NAMES}
+        if not any(submitted.values()):
             continue
         before, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
         rows[row] = {
             **before,
-            "time": typed["time"],
-            "title": worded(before.get("title"), typed["title"], event) or "",
-            "details": worded(before.get("details"), typed["details"], event),
+            "time": submitted["time"],
+            "title": worded(before.get("title"), submitted["title"], event) or "",
+            "details": worded(before.get("details"), submitted["details"], event),
             "day": whole_number(day) or 1,
         }
-        if typed["time"] != before.get("time"):
+        if submitted["time"] != before.get("time"):
             rows[row].pop("next_date", None)
     order = sorted(
         rows,
@@ -53,9 +56,9 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
             rows[row]["time"],
         ),
     )
-    places = {
+    field_by_pointer = {
         f"/programme/{index}/{name}": f"r{row}.{name}"
         for index, row in enumerate(order)
         for name in (*_NAMES, "day")
     }
-    return {"programme": [rows[row] for row in order]}, places
+    return {"programme": [rows[row] for row in order]}, field_by_pointer

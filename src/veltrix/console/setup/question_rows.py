@@ -75,56 +75,66 @@ def moved(fields: Fields, row: int, step: int) -> Fields:
 
 
 def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    """The change of the form that the fields mean, if any, and the inputs by JSON pointer."""
-    asked = {each["key"]: each for each in event["form"]["questions"]}
-    made: list[dict[str, Any]] = []
-    places: dict[str, str] = {}
+    """Parse the questions. Return the patch (empty if unchanged) and the field names by JSON pointer."""
+    existing_by_key = {entry["key"]: entry for entry in event["form"]["questions"]}
+    parsed: list[dict[str, Any]] = []
+    field_by_pointer: dict[str, str] = {}
     for row in rows_of(fields):
-        label, known = fields[f"q{row}.label"].strip(), asked.get(fields.get(f"q{row}.key", ""))
+        label, existing = fields[f"q{row}.label"].strip(), existing_by_key.get(fields.get(f"q{row}.key", ""))
         if not label or fields.get(f"q{row}.gone"):
             continue
-        pointer = f"/form/questions/{len(made)}"
-        places |= {pointer: f"q{row}.label", f"{pointer}/choices": f"q{row}.choices"}
-        places |= {f"{pointer}/choices/{key}": f"q{row}.choice.{key}" for key in choices_of(fields, row)}
-        places |= {f"{pointer}/{name}": f"q{row}.{name}" for name in _OPTIONS}
-        taken = {*asked, *(each["key"] for each in made)}
+        pointer = f"/form/questions/{len(parsed)}"
+        field_by_pointer |= {pointer: f"q{row}.label", f"{pointer}/choices": f"q{row}.choices"}
+        field_by_pointer |= {
+            f"{pointer}/choices/{key}": f"q{row}.choice.{key}" for key in choices_of(fields, row)
+        }
+        field_by_pointer |= {f"{pointer}/{name}": f"q{row}.{name}" for name in _OPTIONS}
+        taken = {*existing_by_key, *(entry["key"] for entry in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
         question = (
-            (known or {"key": unique(short_name(label) or "question", taken)})
+            (existing or {"key": unique(short_name(label) or "question", taken)})
             | {
-                "label": worded(known and known["label"], label, event),
+                "label": worded(existing and existing["label"], label, event),
                 "kind": kind,
                 "required": bool(fields.get(f"q{row}.required")),
                 "scope": "seat" if fields.get(f"q{row}.each") else "registration",
-                "choices": _choices(fields, f"q{row}.choice", known, event) if kind in _WITH_CHOICES else {},
+                "choices": _choices(fields, f"q{row}.choice", existing, event)
+                if kind in _WITH_CHOICES
+                else {},
             }
-            | _options(fields, f"q{row}.", known or {}, event)
+            | _options(fields, f"q{row}.", existing or {}, event)
         )
-        made.append({name: value for name, value in question.items() if value is not None})
-    if made == event["form"]["questions"] and [*asked] == [each["key"] for each in made]:
-        return {}, places
-    return {"form": {"version": event["form"]["version"] + 1, "questions": made}}, places
+        parsed.append({name: value for name, value in question.items() if value is not None})
+    if parsed == event["form"]["questions"] and [*existing_by_key] == [entry["key"] for entry in parsed]:
+        return {}, field_by_pointer
+    return {"form": {"version": event["form"]["version"] + 1, "questions": parsed}}, field_by_pointer
 
 
 def _options(
-    fields: Fields, prefix: str, known: Mapping[str, Any], event: Mapping[str, Any]
+    fields: Fields, prefix: str, existing: Mapping[str, Any], event: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """None stands for an option that is not set, or belongs to another kind of question."""
-    own = {
+    """Parse a question's options, with None for those that are unset or do not apply to its kind."""
+    row_fields = {
         name.removeprefix(prefix): text.strip() for name, text in fields.items() if name.startswith(prefix)
     }
-    parent, _, answers = own.get("only_if", "").partition(" ")
+    parent, _, answers = row_fields.get("only_if", "").partition(" ")
     tickets = [
-        name.removeprefix("ticket.") for name, text in own.items() if text and name.startswith("ticket.")
+        name.removeprefix("ticket.")
+        for name, text in row_fields.items()
+        if text and name.startswith("ticket.")
     ]
     return {
-        "help": worded(known.get("help"), own.get("help", ""), event),
-        "categories": tickets if own.get("each") else [],
+        "help": worded(existing.get("help"), row_fields.get("help", ""), event),
+        "categories": tickets if row_fields.get("each") else [],
         "only_if": {"question": parent, "answers": answers.split()} if parent else None,
-        "blank_form": known.get("blank_form") if own.get("kind") == QuestionKind.FILE else None,
-        "allow_later": True if own.get("kind") == QuestionKind.FILE and own.get("allow_later") else None,
+        "blank_form": existing.get("blank_form") if row_fields.get("kind") == QuestionKind.FILE else None,
+        "allow_later": True
+        if row_fields.get("kind") == QuestionKind.FILE and row_fields.get("allow_later")
+        else None,
         **{
-            name: _limit(own.get(name, ""), fields.get("lang", "en")) if own.get("kind") == kind else None
+            name: _limit(row_fields.get(name, ""), fields.get("lang", "en"))
+            if row_fields.get("kind") == kind
+            else None
             for name, kind in _LIMITS.items()
         },
     }
@@ -144,7 +154,10 @@ def plain(text: Mapping[str, Any] | None) -> str:
 
 
 def worded(before: Mapping[str, Any] | None, text: str, event: Mapping[str, Any]) -> Any:
-    """A text as edited. People's translations stay, and a new one is in the language of the event."""
+    """Apply an edit to a translatable text, keeping custom translations.
+
+    New texts use the event's language.
+    """
     text = text.strip().replace("\r\n", "\n")
     if not text:
         return None
@@ -163,20 +176,24 @@ def _place(fields: Fields, row: int) -> int:
 def _choices(
     fields: Fields, name: str, question: Mapping[str, Any] | None, event: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Choices by key. Each that the question has is a field of its own, so it keeps its key when its text is
-    corrected; new ones are lines."""
-    known = question["choices"] if question else {}
+    """Parse a question's choices by key.
+
+    Existing choices have one field each, so edits keep their keys. New choices are entered one per line.
+    """
+    existing = question["choices"] if question else {}
     former = question["former_choices"] if question else {}
-    made = {
+    choices = {
         key: worded(text, fields.get(f"{name}.{key}", plain(text)), event)
-        for key, text in known.items()
+        for key, text in existing.items()
         if fields.get(f"{name}.{key}", plain(text)).strip()
     }
-    texts = {plain(text) for text in made.values()}
-    again = {plain(text): key for key, text in former.items()}
+    texts = {plain(text) for text in choices.values()}
+    former_keys = {plain(text): key for key, text in former.items()}
     for line in filter(None, map(str.strip, fields.get(f"{name}s", "").splitlines())):
         if line not in texts:
-            key = again.get(line) or unique(short_name(line) or "choice", {*known, *former, *made})
-            made[key] = former.get(key) or worded(None, line, event)
+            key = former_keys.get(line) or unique(
+                short_name(line) or "choice", {*existing, *former, *choices}
+            )
+            choices[key] = former.get(key) or worded(None, line, event)
             texts.add(line)
-    return made
+    return choices

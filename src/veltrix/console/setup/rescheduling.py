@@ -1,4 +1,4 @@
-"""Saves a new time from the settings dialog, after showing what follows it."""
+"""Reschedules an event from the settings dialog, after showing the consequences."""
 
 from __future__ import annotations
 
@@ -18,13 +18,16 @@ _FOLLOWING_FIELDS: Final = ("programme", "windows", "categories", "check_in_list
 
 
 def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
-    """The end of an event with days follows from its start."""
+    """Return the new start and end. The end is None for an event with days, as the start determines it."""
     ends_at = None if event.days else patch.get("ends_at", event.ends_at)
     return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
 
 
 async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) -> RescheduleImpact | None:
-    """None unless the patch has only a new time, and the rules can reschedule. Raises `Problem`."""
+    """Preview a rescheduling; None if the patch changes more than the times or the rules are too old.
+
+    Raises `Problem`.
+    """
     if not patch or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
         return None
     try:
@@ -38,7 +41,7 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
 
 
 def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
-    """What a patch for several dates of a series must contain beside the new time."""
+    """Return the dependent changes that a series patch needs in addition to the new time."""
     before, after = event_json(event), event_json(impact.event)
     return {name: after[name] for name in _FOLLOWING_FIELDS if after[name] != before[name]}
 
@@ -46,7 +49,7 @@ def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, An
 async def ask_to_reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
 ) -> HttpResponse | None:
-    """The confirmation, unless it was answered or the new time concerns nobody and nothing."""
+    """Return the confirmation page; None if already confirmed or if nothing is affected."""
     if event.status == "draft" or "sure" in fields:
         return None
     people = impact.people + await unanswered_invitations(visitor, event)

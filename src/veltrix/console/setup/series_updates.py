@@ -1,4 +1,4 @@
-"""Changes one date of a series and all later ones, or opens its drafts, after showing what that means."""
+"""Previews and applies an action to an occurrence and all later ones: change, cancel or open."""
 
 from __future__ import annotations
 
@@ -31,15 +31,12 @@ _ALSO: Final = "also."
 
 
 class LaterDatePages:
-    """Handlers of the page and its form."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
     async def ask(self, visitor: Visitor) -> HttpResponse:
-        """What is new about a date, and which later ones can get it too. Drafts of a paid event open on
-        the page that asks what buyers must know."""
+        """Preview the action. Opening paid drafts redirects to the opening checklist."""
         fields = visitor.query
         if _what(fields) == "open":
             event = await visitor.api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
@@ -49,24 +46,23 @@ class LaterDatePages:
 
     @console_form("/series/{series}/later", "changeLaterDates", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Begin the change."""
         series = visitor.call.params["series"]
         with on_problem(self._page, visitor, fields):
             return await change_dates(visitor, series, fields)
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        whole, what, api = await visitor.enter_series(), _what(fields), visitor.api
+        whole, action, api = await visitor.enter_series(), _what(fields), visitor.api
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
-        preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=what)
+        preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
-        refund, unsent = await _refunds(visitor, preview.dates) if what == "cancel" and paid else ("", "")
+        refund, unsent = await _refunds(visitor, preview.dates) if action == "cancel" and paid else ("", "")
         return visitor.page(
             "later_dates.html",
             problem,
             back=whole.path,
             date=event,
-            what=what,
+            what=action,
             found=preview,
             fields=fields,
             new=new_values(visitor, msgspec.to_builtins(event), msgspec.to_builtins(preview)),
@@ -74,13 +70,15 @@ class LaterDatePages:
             paid=paid,
             refund=refund,
             unsent=unsent,
-            visits_left=what == "cancel" and (await api.read(CardSaleOut, f"{whole.api_path}/cards")).left,
+            visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{whole.api_path}/cards")).left,
         )
 
 
 async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
-    """Begin what a form says about many dates, and go to the series. Raises `Problem`."""
-    also = [name.removeprefix(_ALSO) for name, on in fields.items() if name.startswith(_ALSO) and on]
+    """Start the submitted action and redirect to the series. Raises `Problem`."""
+    also = [
+        name.removeprefix(_ALSO) for name, is_ticked in fields.items() if name.startswith(_ALSO) and is_ticked
+    ]
     refund = bool(fields.get("refund"))
     body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
@@ -88,8 +86,10 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
 
 
 async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
-    """What is refunded if these occurrences are cancelled, and what cannot be sent. Both are empty while one
-    is still being counted."""
+    """Return the refund total for cancelling these occurrences, and the amount that cannot be sent.
+
+    Both are empty while any summary is incomplete.
+    """
     refunds, unsent = Counter[str](), Counter[str]()
     for path in (f"/v1/events/{date.event}" for date in dates if date.event):
         summary = await visitor.api.read(EventSummary, f"{path}/summary")
@@ -100,12 +100,12 @@ async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, s
             refunds[sums.currency] += sums.returnable_minor - unsent_minor
             unsent[sums.currency] += unsent_minor
 
-    def shown(sums: Counter[str]) -> str:
+    def format_sums(sums: Counter[str]) -> str:
         return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in (+sums).items())
 
-    return shown(refunds), shown(unsent)
+    return format_sums(refunds), format_sums(unsent)
 
 
 def _what(fields: Fields) -> str:
-    what = fields.get("what", "")
-    return what if what in ("cancel", "open") else "change"
+    action = fields.get("what", "")
+    return action if action in ("cancel", "open") else "change"

@@ -1,7 +1,7 @@
-"""An event's settings: sentences, each with a dialog that changes it.
+"""An event's Settings tab, and the dialogs that edit each part of it.
 
-A dialog sends only its own fields. They are merged into the event's present ones, so that what others changed
-meanwhile stays, or is shown where both changed the same field.
+A dialog submits only its own fields. They are merged with the current settings, so concurrent changes are
+kept and conflicting ones are reported.
 """
 
 from __future__ import annotations
@@ -114,9 +114,9 @@ class SettingsPages:
         event = await read_event(visitor)
         if fields.get(VERSION, str(event.version)) != str(event.version):
             raise Problem("precondition_failed")
-        present = fields_of(event_json(event), visitor.offered_languages)
+        current = fields_of(event_json(event), visitor.offered_languages)
         keys = {
-            name: text for name, text in present.items() if PARTS["item"].has(name) and name.endswith(".key")
+            name: text for name, text in current.items() if PARTS["item"].has(name) and name.endswith(".key")
         }
         return await _save(visitor, fields | keys, "item")
 
@@ -134,7 +134,10 @@ def _part_of(visitor: Visitor) -> str:
 
 
 async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
-    """Without `part`, a mistake is shown in the dialog that has its field."""
+    """Merge and save the fields, retrying on version conflicts.
+
+    If `part` is empty, errors appear in the dialog that contains their field.
+    """
     for attempt in range(_ATTEMPTS):
         event = await read_event(visitor)
         merged = _merge(visitor, fields, event)
@@ -148,7 +151,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
                 return response
         except Problem as problem:
             if problem.code in OUTDATED:
-                continue  # somebody was faster
+                continue  # the event was changed concurrently
             faults = {_input_of(pointer, patch): text for pointer, text in visitor.faults(problem).items()}
             return await _refuse(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
@@ -163,7 +166,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
 async def _send(
     visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, key: str
 ) -> HttpResponse | None:
-    """Save a patch. The result is a question that comes first, or the page of a series. Raises `Problem`."""
+    """Save a patch. Return a required confirmation, a redirect to the series, or None. Raises `Problem`."""
     has_later_dates = bool(fields.get("later_dates") and event.series)
     if impact := await read_impact(visitor, event, patch.body):
         if not (has_later_dates or event.id.startswith(SERIES)):
@@ -199,7 +202,10 @@ def _announcement(event: EventOut, fields: Fields) -> dict[str, object]:
 async def _ask_to_notify(
     visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, people: int
 ) -> HttpResponse:
-    """Only a new start preselects refunds: a new venue may be the room next door."""
+    """Ask to confirm a new time or place.
+
+    Only a new start preselects refunds, as a venue may be next door.
+    """
     changed: dict[str, object] = {name: patch.body[name] for name in ANNOUNCED_FIELDS if name in patch.body}
     try:
         announced = changes_in(visitor, event_json(event), changed)
@@ -220,13 +226,13 @@ async def _ask_to_notify(
 
 
 def _merge(visitor: Visitor, fields: Fields, event: EventOut) -> MergeResult:
-    """The form with what others changed meanwhile. The order of questions is nothing to ask about."""
-    present = fields_of(event_json(event), visitor.offered_languages)
+    """Merge the form with concurrent changes, ignoring conflicts in the order of questions."""
+    current = fields_of(event_json(event), visitor.offered_languages)
     if fields.get(VERSION) == str(event.version):
         return MergeResult(
-            present | {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
+            current | {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
         )
-    merged = merge_form(fields, present)
+    merged = merge_form(fields, current)
     merged.theirs = {name: text for name, text in merged.theirs.items() if not name.endswith(".place")}
     return merged
 
@@ -243,7 +249,7 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
 
 
 async def _question(visitor: Visitor, event: EventOut, fields: Fields, patch: Patch) -> HttpResponse | None:
-    """The next question before a change that reaches people."""
+    """Return the next confirmation page that the change requires, if any."""
     answered = fields.get("sure", "")
     if question := await settings_question(visitor, event, patch.body, answered):
         if question[0] == "move_event":
@@ -288,28 +294,34 @@ async def _dialog(
     visitor: Visitor,
     event: EventOut,
     name: str,
-    typed: Fields,
+    submitted: Fields,
     problem: Problem | None = None,
     faults: Mapping[str, str] | None = None,
 ) -> HttpResponse:
-    """Changes that were typed for other dialogs are carried along, and their mistakes are listed."""
-    part, present, faults = PARTS[name], fields_of(event_json(event), visitor.offered_languages), faults or {}
-    fields = present | typed
+    """Render a dialog, carrying along submitted fields of other dialogs and listing their errors."""
+    part, current, faults = PARTS[name], fields_of(event_json(event), visitor.offered_languages), faults or {}
+    fields = current | submitted
     carried = [
         (field, text)
-        for field, text in typed.items()
-        if text != present.get(field, "")
+        for field, text in submitted.items()
+        if text != current.get(field, "")
         and not part.has(field)
         and any(other.has(field) for other in PARTS.values())
     ]
-    sent = {field: text for field, text in present.items() if part.has(field) or field in dict(carried)}
-    state = {SEEN: field_hashes(sent, event.version), VERSION: event.version, "key": visitor.new_key()}
-    state |= {
-        field: typed[field]
-        for field in (SEEN, VERSION, "row", "from", "added", "change_note")
-        if field in typed
+    dialog_fields = {
+        field: text for field, text in current.items() if part.has(field) or field in dict(carried)
     }
-    row = row_number(fields, part.rows, typed.get("row", "")) if part.rows else 0
+    state = {
+        SEEN: field_hashes(dialog_fields, event.version),
+        VERSION: event.version,
+        "key": visitor.new_key(),
+    }
+    state |= {
+        field: submitted[field]
+        for field in (SEEN, VERSION, "row", "from", "added", "change_note")
+        if field in submitted
+    }
+    row = row_number(fields, part.rows, submitted.get("row", "")) if part.rows else 0
     row_prefix = f"{part.rows}{row}." if part.rows else ""
     if (row_key := f"{part.rows}{row}.key") in fields:
         state[row_key] = fields[row_key]
@@ -318,8 +330,8 @@ async def _dialog(
         problem,
         event=event,
         part=name,
-        back=_back(event, name, typed),
-        changed="added" in typed,
+        back=_back(event, name, submitted),
+        changed="added" in submitted,
         state=state,
         carried=carried,
         fields=fields,
@@ -336,7 +348,7 @@ async def _dialog(
 
 
 def _with_setting(visitor: Visitor, field: str, fault: str) -> str:
-    """A fault of another dialog's field, after that dialog's title."""
+    """Prefix an error with the title of the dialog that contains its field."""
     titles, colon = visitor.text["settings"]["parts"], texts(visitor.language, "formats")["colon"]
     return next((f"{titles[name]}{colon} {fault}" for name, part in PARTS.items() if part.has(field)), fault)
 
@@ -348,9 +360,9 @@ def _back(event: EventOut, part: str, fields: Fields) -> str:
 
 def _input_of(pointer: str, patch: Patch) -> str:
     """The input where a fault is shown: that of the longest pointer that matches, or of the same name."""
-    at = pointer
-    while at:
-        if at in patch.places:
-            return str(patch.places[at])
-        at = at.rpartition("/")[0]
+    prefix = pointer
+    while prefix:
+        if prefix in patch.places:
+            return str(patch.places[prefix])
+        prefix = prefix.rpartition("/")[0]
     return pointer.split("/")[1] if "/" in pointer else ""

@@ -36,8 +36,10 @@ Options = list[tuple[str, str]]
 
 
 class Part(NamedTuple):
-    """A dialog. `fields` is a pattern of its fields' names, and `page` where it is opened. With `rows`, it
-    changes one of the rows whose fields begin with that letter."""
+    """A settings dialog. `fields` is a regex for its field names, and `page` the page that opens it.
+
+    `rows` is the field prefix letter if the dialog edits one row of a list.
+    """
 
     fields: str
     page: str = "/settings"
@@ -110,7 +112,7 @@ def programme_days(visitor: Visitor, event: EventOut) -> Options:
 
 
 class DrawLocks(NamedTuple):
-    """What cannot be changed any more: that there is a draw and whether it uses the beacon, and its time."""
+    """Which draw settings are locked: `terms` (having a draw, using the beacon) and the closing `time`."""
 
     terms: bool = False
     time: bool = False
@@ -125,7 +127,7 @@ async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
 
 
 class DialogView:
-    """The choices of a dialog. They include what the API has set beside the usual ones."""
+    """The options of a dialog's inputs: the presets, plus any custom values set through the API."""
 
     def __init__(self, visitor: Visitor, event: EventOut, fields: Fields) -> None:
         self._visitor = visitor
@@ -167,7 +169,7 @@ class DialogView:
         return question_rows.choices_of(self._fields, row)
 
     def deadlines(self, name: str, at_start: str) -> Options:
-        """`at_start` is the value that stands for the start of the event."""
+        """Return the deadline options of a field. `at_start` is the value for the start of the event."""
         hours = _with_typed(_DEADLINE_HOURS, [self._fields.get(name, "")])
         return [(str(hour or at_start), self._says.until(hour)) for hour in (0, *hours)]
 
@@ -176,32 +178,34 @@ class DialogView:
         return [(str(count), self._says.duration(count)) for count in minutes]
 
     def reminders(self) -> Options:
-        typed = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
-        hours = _with_typed(_REMINDER_HOURS, typed)
+        entered = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
+        hours = _with_typed(_REMINDER_HOURS, entered)
         return [(f"{REMINDER}{hour}", self._says.before_start(hour)) for hour in reversed(hours)]
 
     def terms_options(self) -> Options:
-        says = self._says
-        full = {hours: says.say("full_refund", until=says.until(hours)) for hours in _FULL_REFUND_HOURS}
+        sentences = self._says
+        full = {
+            hours: sentences.say("full_refund", until=sentences.until(hours)) for hours in _FULL_REFUND_HOURS
+        }
         return [
-            ("undecided", says.say("cancelling_undecided", until=says.until(0))),
+            ("undecided", sentences.say("cancelling_undecided", until=sentences.until(0))),
             *((f"full-{hours}", text[:1].upper() + text[1:]) for hours, text in full.items()),
-            ("none", says.say("no_cancelling")),
+            ("none", sentences.say("no_cancelling")),
             ("", self._visitor.text["settings"]["own_terms"]),
         ]
 
     def chosen_terms(self) -> str:
-        """Empty for terms of the organizer's own."""
+        """Return the name of the selected preset refund terms; empty for custom terms."""
         fields = self._fields
-        usual = (
+        presets = (
             name
             for name, terms in REFUND_TERMS.items()
             if all(fields.get(field, "") == text for field, text in terms.items())
         )
-        return fields.get("terms", next(usual, "") if fields.get("returning") else "none")
+        return fields.get("terms", next(presets, "") if fields.get("returning") else "none")
 
     def refund_rows(self) -> range:
-        """Those that are filled in, at least one, and one more on request."""
+        """Return the refund rows to show: the filled ones (at least one), plus one on request."""
         filled = [row for row in range(limits.REFUND_STEPS_MAX) if self._fields.get(f"back.{row}.percent")]
         return range(min(max(filled, default=0) + 1 + ("more" in self._fields), limits.REFUND_STEPS_MAX))
 
@@ -210,7 +214,7 @@ class DialogView:
         return has_first and len(self.refund_rows()) < limits.REFUND_STEPS_MAX
 
     def refund_preview(self) -> str:
-        """What buyers will read; empty if nothing is promised, or a number cannot be read."""
+        """Return the refund terms as buyers will see them; empty if there are none or a number is invalid."""
         if not (self.is_paid and self._fields.get("returning")):
             return ""
         starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
@@ -223,8 +227,8 @@ class DialogView:
         return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
 
 
-def _with_typed(usual: Iterable[int], typed: Iterable[str]) -> list[int]:
-    return sorted({*usual, *(whole_number(text[:6]) or 0 for text in typed)} - {0})
+def _with_typed(presets: Iterable[int], entered: Iterable[str]) -> list[int]:
+    return sorted({*presets, *(whole_number(text[:6]) or 0 for text in entered)} - {0})
 
 
 @cache

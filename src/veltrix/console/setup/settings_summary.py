@@ -21,7 +21,7 @@ from veltrix.texts import language_names
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """`name` is that of its label in the texts."""
+    """A summary row. `name` is the text key of its label."""
 
     name: str
     value: str
@@ -38,14 +38,14 @@ class SettingsSummary:
         self._is_series = event.id.startswith(SERIES)
 
     async def sections(self) -> dict[str, list[Setting]]:
-        says, member = self._says, self._visitor.member
+        sentences, member = self._says, self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
             "event": list(self._about(has_picture=bool(branding.picture))),
             "sale": [
-                self._part("period", says.sale_period()),
-                Setting("questions", says.questions(), f"{self._base}/settings/questions", dialog=False),
-                self._part("waitlist", says.waitlist()),
+                self._part("period", sentences.sale_period()),
+                Setting("questions", sentences.questions(), f"{self._base}/settings/questions", dialog=False),
+                self._part("waitlist", sentences.waitlist()),
             ],
         }
         if {*(self._event.languages or branding.languages), *self._event.title.values} != {
@@ -53,15 +53,17 @@ class SettingsSummary:
         }:
             sections["event"].append(self._translations())
         if self._event.draw:
-            sections["sale"].append(self._part("draw", says.allocation()))
+            sections["sale"].append(self._part("draw", sentences.allocation()))
         elif not (self._is_series or self._event.series):
-            sections["sale"].append(self._part("approval", says.approval()))
-            who = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
-            sections["sale"].append(self._part("invited", who))
-        if says.is_paid or says.payment_methods():
+            sections["sale"].append(self._part("approval", sentences.approval()))
+            audience = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
+            sections["sale"].append(self._part("invited", audience))
+        if sentences.is_paid or sentences.payment_methods():
             sections["payment"] = await self._payment()
-        if not says.is_paid:
-            sections["sale"].append(Setting("cancelling", says.refunds(), f"{self._base}/settings/refunds"))
+        if not sentences.is_paid:
+            sections["sale"].append(
+                Setting("cancelling", sentences.refunds(), f"{self._base}/settings/refunds")
+            )
         return sections | {"mail": [await self._contact(branding.contact), *self._attendance()]}
 
     def advanced(self) -> Iterator[Setting]:
@@ -100,48 +102,50 @@ class SettingsSummary:
         return Setting(name, value, f"{self._base}/settings/{name}")
 
     def _about(self, *, has_picture: bool) -> Iterator[Setting]:
-        event, says, fmt = self._event, self._says, self._visitor.fmt
-        title, times = says.translated(event.title), (event.start_time, event.end_time, event.time_zone)
-        yield self._part("details", title if event.description else says.say("no_description", title=title))
+        event, sentences, fmt = self._event, self._says, self._visitor.fmt
+        title, times = sentences.translated(event.title), (event.start_time, event.end_time, event.time_zone)
+        yield self._part(
+            "details", title if event.description else sentences.say("no_description", title=title)
+        )
         hours = fmt.hours(*times)
         if schedule := schedule_of(event, fmt):
             yield Setting("time", schedule.summary, f"{self._base}/days", dialog=False)
         else:
             yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
-        places = [says.translated(event.venue) if event.venue else "", event.join_url or ""]
-        yield self._part("venue", " · ".join(filter(None, places)) or says.say("not_set"))
+        places = [sentences.translated(event.venue) if event.venue else "", event.join_url or ""]
+        yield self._part("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
         yield Setting(
-            "picture", says.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
+            "picture", sentences.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
         )
         count = sum(not item.slots for item in event.programme)
-        items = says.say("programme" if count else "programme_zero", count=count)
+        items = sentences.say("programme" if count else "programme_zero", count=count)
         yield Setting("programme", items, f"{self._base}/programme", dialog=False)
 
     async def _payment(self) -> list[Setting]:
-        says = self._says
-        settings = [self._part("methods", says.payment_methods() or says.say("not_set"))]
-        if not says.is_paid:
+        sentences = self._says
+        settings = [self._part("methods", sentences.payment_methods() or sentences.say("not_set"))]
+        if not sentences.is_paid:
             return settings
-        settings.append(self._part("refunds", says.refunds()))
+        settings.append(self._part("refunds", sentences.refunds()))
         if self._event.days:
             settings.append(
-                self._part("prorated", says.say("prorated" if self._event.prorated else "not_prorated"))
+                self._part("prorated", sentences.say("prorated" if self._event.prorated else "not_prorated"))
             )
-        settings.append(Setting("vat", says.vat(), f"{self._base}/vat?from=settings"))
+        settings.append(Setting("vat", sentences.vat(), f"{self._base}/vat?from=settings"))
         if not self._visitor.member.events:
             details = await invoice_details(self._visitor)
             name = details.name if details else ""
-            issuer = says.say("invoices", name=name) if name else says.say("not_set")
+            issuer = sentences.say("invoices", name=name) if name else sentences.say("not_set")
             href = "/console/invoices" if name else with_origin("/console/invoices", f"{self._base}/settings")
             settings.append(Setting("invoices", issuer, href, dialog=not name))
         return settings
 
     async def _contact(self, email: str) -> Setting:
-        """It is changed for all events, unless this one has its own."""
+        """Return the contact row, which links to the organizer's contact unless the event overrides it."""
         member, say = self._visitor.member, self._says.say
-        own = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
-        general = with_origin("/console/legal/contact", f"{self._base}/settings")
-        href = f"{self._base}/branding" if own.contact or member.events else general
+        event_branding = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
+        organizer_href = with_origin("/console/legal/contact", f"{self._base}/settings")
+        href = f"{self._base}/branding" if event_branding.contact or member.events else organizer_href
         return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
 
     def _attendance(self) -> Iterator[Setting]:

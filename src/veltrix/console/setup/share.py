@@ -1,4 +1,4 @@
-"""What organizers show of an event elsewhere: its picture, its link, and its QR code."""
+"""Pages for sharing an event: its picture, links and QR code."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ class SharePages:
     @console_page("GET", "/events/{event}/qr-code", "qrCode", Scope.READ)
     async def code(self, visitor: Visitor) -> Sendable:
         """The QR code, or a poster with it."""
-        event, given = visitor.event_id, visitor.query
-        query: Fields = {name: value for name, value in given.items() if name in ("format", "dates")}
+        event, parameters = visitor.event_id, visitor.query
+        query: Fields = {name: value for name, value in parameters.items() if name in ("format", "dates")}
         return await visitor.api.send("GET", f"/v1/events/{event}/qr-code", query=query)
 
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)
@@ -75,10 +75,10 @@ class SharePages:
         event = await read_event(visitor)
         path = f"/v1/events/{event.id}/branding"
         try:
-            sent = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
-            changes = {"picture": ""} if "remove" in sent.fields else {}
-            if sent.content and not changes:
-                changes["picture"] = await upload_image(visitor, sent.content, "picture")
+            upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+            changes = {"picture": ""} if "remove" in upload.fields else {}
+            if upload.content and not changes:
+                changes["picture"] = await upload_image(visitor, upload.content, "picture")
             await save_branding(visitor, await visitor.api.read(BrandingOut, path), changes, path)
         except Problem as problem:
             if not problem.errors:
@@ -94,22 +94,22 @@ async def change_preview_link(visitor: Visitor, action: str) -> HttpResponse:
 
 
 async def _share(
-    visitor: Visitor, typed: Fields | None = None, problem: Problem | None = None
+    visitor: Visitor, link_fields: Fields | None = None, problem: Problem | None = None
 ) -> HttpResponse:
-    """With `typed`, the form for the short link."""
+    """Render the share dialog or, if `link_fields` is given, the short link form."""
     event = await read_event(visitor)
     short = await visitor.api.read(ShortAddressOut, f"/v1/events/{event.id}/short-address")
     base_url = visitor.console.settings.current.base_url
     preview = await visitor.api.read(PreviewOut, f"/v1/events/{event.id}/preview")
     return visitor.page(
-        "share.html" if typed is None else "short_link.html",
+        "share.html" if link_fields is None else "short_link.html",
         problem,
         event=event,
         url=short.url or public_url(event),
         embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",
-        fields=typed or {"word": short.word or event.slug},
+        fields=link_fields or {"word": short.word or event.slug},
         faults=_faults(visitor, problem, "word"),
     )
 

@@ -24,12 +24,12 @@ from veltrix.web.requests import HttpResponse
 
 _PARTS: Final = ("title", "description", "venue", "categories", "form", "programme", "payment")
 _LISTS: Final = ("/categories/", "/form/", "/programme/")
-"""A merge patch replaces lists as a whole. Elsewhere, only null removes a translation."""
+"""Pointers into lists, which a merge patch replaces whole. Elsewhere, null removes a translation."""
 _PREFIX: Final = "text."
 
 
 class _Text(NamedTuple):
-    """`values` is part of the event's JSON, and is changed in place."""
+    """A translatable text. `values` belongs to the event's JSON and is modified in place."""
 
     field: str
     pointer: str
@@ -50,16 +50,16 @@ class TranslationPages:
         event = await read_event(visitor)
         language, body = _language(visitor, event), event_json(event)
         texts = _texts(body, language)
-        present = _fields(texts, language)
-        merged = merge_form(fields, present)
-        is_outdated = any(name.startswith(_PREFIX) and name not in present for name in fields)
+        current = _fields(texts, language)
+        merged = merge_form(fields, current)
+        is_outdated = any(name.startswith(_PREFIX) and name not in current for name in fields)
         if is_outdated or not merged.is_conflict_free:
             return _page(visitor, event, merged.fields, faults_of(visitor, merged), CHANGED)
         for text in texts:
-            typed = merged.fields[text.field].replace("\r\n", "\n").strip()
-            if typed != present[text.field]:
-                text.values[language] = typed or None
-                if not typed and text.pointer.startswith(_LISTS):
+            submitted = merged.fields[text.field].replace("\r\n", "\n").strip()
+            if submitted != current[text.field]:
+                text.values[language] = submitted or None
+                if not submitted and text.pointer.startswith(_LISTS):
                     del text.values[language]
         try:
             if patch := _patch(event, body):
@@ -103,13 +103,13 @@ def _texts(body: dict[str, Any], language: str) -> list[_Text]:
 
 
 def _fields(texts: list[_Text], language: str) -> Fields:
-    """A field is empty if any of its texts lacks the translation."""
+    """Return the current translations by field; empty if any text sharing the field lacks one."""
     missing = {text.field for text in texts if language not in text.values}
     return {text.field: "" if text.field in missing else text.values[language] or "" for text in texts}
 
 
 def _languages(visitor: Visitor, event: EventOut) -> list[str]:
-    """Some texts may have to be translated into the title's language too, which comes last."""
+    """Return the target languages, ending with the event's default language if texts need it too."""
     main, *others = languages_of(visitor, event)
     return others if others and not _texts(event_json(event), main) else [*others, main]
 
@@ -126,11 +126,15 @@ def _url(event: EventOut, language: str) -> str:
 
 
 def _page(
-    visitor: Visitor, event: EventOut, typed: Fields, faults: dict[str, str], problem: Problem | None = None
+    visitor: Visitor,
+    event: EventOut,
+    submitted: Fields,
+    faults: dict[str, str],
+    problem: Problem | None = None,
 ) -> HttpResponse:
     language, names = _language(visitor, event), language_names()
     texts = _texts(event_json(event), language)
-    present = _fields(texts, language)
+    current = _fields(texts, language)
     return visitor.page(
         "translations.html",
         problem,
@@ -141,7 +145,7 @@ def _page(
             for tag in _languages(visitor, event)
         ],
         originals={text.field: text for text in texts}.values(),
-        state={SEEN: field_hashes(present, event.version), VERSION: event.version, "key": visitor.new_key()},
-        fields=present | typed,
+        state={SEEN: field_hashes(current, event.version), VERSION: event.version, "key": visitor.new_key()},
+        fields=current | submitted,
         faults=faults,
     )

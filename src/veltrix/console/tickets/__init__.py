@@ -1,1 +1,1 @@
-"""The page Tickets of an event: tickets with their prices, extras, codes and limits."""
+"""An event's Tickets page (ticket types, extras, codes and limits), seating plan and time slots."""

@@ -1,4 +1,4 @@
-"""Reads a code of the page Tickets from its row of the form."""
+"""Parses an access code from its row in the form of the Tickets page."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ _DISCOUNT_FIELDS: Final = {PERCENT: "percent", LESS: "amount_minor", PRICE: "pri
 
 
 def as_sent(code: Code) -> dict[str, Any]:
-    """A code as the API takes it back. Its id keeps its text."""
+    """Convert an existing code to a request body. The API keeps the code's text by its id."""
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 
 
-def code_of(row: Row, known: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
-    """A code with what somebody changed in its row, without the tickets that it is for."""
-    code = dict(known)
+def code_of(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
+    """Apply a row's changes to a code, except for the ticket types to which it applies."""
+    code = dict(existing)
     if row.changed("label"):
         code["label"] = row.text("label")
     if row.changed("kind", "value"):
         code["discount"] = _discount(row, currency)
     if row.changed("until"):
         code["closes_at"] = row.instant("until", zone)
-    if "uses" in known and row.changed("uses"):
+    if "uses" in existing and row.changed("uses"):
         code["uses"] = row.whole("uses")
-    if "count" in known and row.changed("count"):
+    if "count" in existing and row.changed("count"):
         code["count"] = row.whole("count") if row.text("count") else ParseFailure("missing")
     return code
 

@@ -1,7 +1,8 @@
-"""The fields of the page Tickets as the event has them. A form sends only some of them.
+"""Converts an event to the form fields of the Tickets page. A form submits only some of them.
 
-Tickets are rows `t0.`, extras `x0.`, shared capacities `p0.`, codes `c0.` and batches of codes `b0.`. `key`
-says which one a row is. A ticket's earlier prices are rows within it: `t0.s0.`.
+Field names start with a row prefix: `t0.` for ticket types, `x0.` extras, `p0.` shared capacities, `d0.`
+quantity discounts, `c0.` codes and `b0.` code batches. A row's `key` identifies its object. Earlier price
+steps are nested rows, such as `t0.s0.`.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ from veltrix.schemas.access_codes import AccessCodeOut
 from veltrix.schemas.events import EventOut
 
 CODE, HIDDEN = "code", "hidden"
-"""Who can buy a ticket, if not everybody: people with a code; the same, and nobody else sees it."""
+"""Access restrictions: the ticket type requires a code, or is also hidden without one."""
 FREE, PERCENT, LESS, PRICE = "free", "percent", "less", "price"
-"""What a code does to a price."""
+"""The kinds of discount that a code can give."""
 ROWS: Final = {"t": False, "x": True}
-"""The letters of tickets and extras, and whether it is the latter."""
+"""Whether the rows with each prefix letter are extras."""
 
 
 def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
@@ -45,24 +46,30 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
         "seats_person": str(event.seats_per_person or ""),
         "one_per_email": _check(event.one_per_email),
     }
-    keys = [ticket.key for ticket in types]
+    keys = [ticket_type.key for ticket_type in types]
     for row, pool in enumerate(_shared_pools(event, types)):
         fields |= {f"p{row}.key": pool, f"p{row}.seats": str(capacities[pool])}
     for letter, extras in ROWS.items():
-        for row, ticket in enumerate(ticket for ticket in types if ticket.is_extra == extras):
-            own = {"key": ticket.key, "place": str(row)} | _ticket(ticket, event, language, now_ms)
+        for row, ticket_type in enumerate(
+            ticket_type for ticket_type in types if ticket_type.is_extra == extras
+        ):
+            row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket(
+                ticket_type, event, language, now_ms
+            )
             if extras:
-                own |= {"group": ticket.last.group or ""} | _for(ticket.last.addon_to or [], keys)
-            own |= _steps(ticket, capacities, event.time_zone, language)
-            fields |= {f"{letter}{row}.{name}": text for name, text in own.items()}
+                row_fields |= {"group": ticket_type.last.group or ""} | _for(
+                    ticket_type.last.addon_to or [], keys
+                )
+            row_fields |= _steps(ticket_type, capacities, event.time_zone, language)
+            fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     for row, discount in enumerate(event.quantity_discounts):
-        own = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
-        own |= {"all_tickets": _check(discount.all_tickets)} | _for(discount.categories, keys)
-        fields |= {f"d{row}.{name}": text for name, text in own.items()}
+        row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
+        row_fields |= {"all_tickets": _check(discount.all_tickets)} | _for(discount.categories, keys)
+        fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
-            own = _code(code, event, language) | _for(code.categories, keys)
-            fields |= {f"{letter}{row}.{name}": text for name, text in own.items()}
+            row_fields = _code(code, event, language) | _for(code.categories, keys)
+            fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
 
 
@@ -71,18 +78,18 @@ def _capacities(event: EventOut) -> dict[str, int]:
 
 
 def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
-    """The capacities of neither a single ticket nor a price area, the one of all tickets first."""
+    """Return the pools that belong to no single ticket type or price area, the event-wide pool first."""
     house = house_pool(event)
-    known = {house, *(ticket.pool for ticket in types)}
-    known |= {step_pool(step, ticket.last) for ticket in types for step in ticket.steps}
-    known |= {day.key for day in event.days if day.cancelled}  # their pools limit nothing
-    others = [pool.key for pool in event.pools if pool.key not in known]
+    excluded = {house, *(ticket_type.pool for ticket_type in types)}
+    excluded |= {step_pool(step, ticket_type.last) for ticket_type in types for step in ticket_type.steps}
+    excluded |= {day.key for day in event.days if day.cancelled}  # their pools limit nothing
+    others = [pool.key for pool in event.pools if pool.key not in excluded]
     return [pool for pool in (house, *others) if pool and pool not in price_areas(event)]
 
 
-def _ticket(ticket: SteppedTicketType, event: EventOut, language: str, now_ms: int) -> Fields:
-    last, zone = ticket.last, event.time_zone
-    currency, over = last.price.currency, is_over(last.closes_at, now_ms)
+def _ticket(ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int) -> Fields:
+    last, zone = ticket_type.last, event.time_zone
+    currency, has_ended = last.price.currency, is_over(last.closes_at, now_ms)
     part = last.tax_parts[0] if last.tax_parts else None
     return {
         "title": plain(last.title),
@@ -90,9 +97,9 @@ def _ticket(ticket: SteppedTicketType, event: EventOut, language: str, now_ms: i
         "price": amount_text(last.price.amount_minor, currency, language),
         "least": "0" if last.minimum_minor == 0 else amount_text(last.minimum_minor, currency, language),
         "admits": "" if last.admits == 1 else str(last.admits),
-        "seats": _limit(ticket, event),
-        **({"area": area_of(event, ticket)} if event.hall else {}),
-        "who": HIDDEN if last.hidden else CODE if ticket.key in closed_to_public(event) else "",
+        "seats": _limit(ticket_type, event),
+        **({"area": area_of(event, ticket_type)} if event.hall else {}),
+        "who": HIDDEN if last.hidden else CODE if ticket_type.key in closed_to_public(event) else "",
         "approval": _check(last.needs_approval),
         "tax": percent_text(last.tax_percent, language),
         "part": plain(part.title) if part else "",
@@ -100,35 +107,35 @@ def _ticket(ticket: SteppedTicketType, event: EventOut, language: str, now_ms: i
         "part_tax": percent_text(part.tax_percent, language) if part else "",
         "worth": "0" if last.worth_minor == 0 else amount_text(last.worth_minor, currency, language),
         "opens": local(last.opens_at, zone),
-        "closes": "" if over else local(last.closes_at, zone),
-        "off": _check(over),
+        "closes": "" if has_ended else local(last.closes_at, zone),
+        "off": _check(has_ended),
         "slots_only": _check(last.days == []),
         **{f"day.{key}": "1" for key in last.days or ()},
     }
 
 
-def _limit(ticket: SteppedTicketType, event: EventOut) -> str:
-    """At most how many there are; empty if only the seats of all tickets limit it."""
+def _limit(ticket_type: SteppedTicketType, event: EventOut) -> str:
+    """Return the ticket type's own limit; empty if only the shared capacity limits it."""
     capacities = _capacities(event)
-    house = capacities.get(seats_pool(event, ticket))
-    capacity = capacities.get(ticket.pool)
+    shared_capacity = capacities.get(seats_pool(event, ticket_type))
+    capacity = capacities.get(ticket_type.pool)
     return (
         ""
-        if capacity is None or (house is not None and capacity >= house)
-        else str(capacity // ticket.seat_count)
+        if capacity is None or (shared_capacity is not None and capacity >= shared_capacity)
+        else str(capacity // ticket_type.seat_count)
     )
 
 
-def _steps(ticket: SteppedTicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
+def _steps(ticket_type: SteppedTicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
     fields: Fields = {}
-    for row, step in enumerate(ticket.steps):
-        title, pool = plain(step.title), step_pool(step, ticket.last)
+    for row, step in enumerate(ticket_type.steps):
+        title, pool = plain(step.title), step_pool(step, ticket_type.last)
         fields |= {
             f"s{row}.key": step.key,
             f"s{row}.until": last_day(step.closes_at, zone),
-            f"s{row}.sold": str(capacities[pool] // ticket.seat_count) if pool else "",
+            f"s{row}.sold": str(capacities[pool] // ticket_type.seat_count) if pool else "",
             f"s{row}.price": amount_text(step.price.amount_minor, step.price.currency, language) or "0",
-            f"s{row}.title": "" if title == plain(ticket.last.title) else title,
+            f"s{row}.title": "" if title == plain(ticket_type.last.title) else title,
         }
     return fields
 

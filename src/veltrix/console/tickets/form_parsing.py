@@ -1,4 +1,8 @@
-"""Reads the tickets and extras of the page Tickets from its form, as parts of a request body."""
+"""Parses the ticket types and extras in the Tickets form into parts of a request body.
+
+The API's `categories` have one entry per price step of a ticket type. A pool is a capacity limit; the house
+pool is the one shared by all tickets.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.schemas.events import CategoryOut, EventOut
 
 TicketTypeBody = dict[str, Any]
-"""A category of a request. Where nobody could read what was typed, it has a `ParseFailure`."""
+"""An entry of a request's `categories`. Invalid input appears in it as `ParseFailure`."""
 
 _NEW: Final[Mapping[str, Any]] = {
     "title": None, "price": {"amount_minor": 0, "currency": "EUR"}, "opens_at": None, "closes_at": None,
@@ -36,7 +40,7 @@ _NEW: Final[Mapping[str, Any]] = {
     "needs_approval": False,
 }  # fmt: skip
 _SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
-"""What all prices of a ticket have in common."""
+"""The fields that all price steps of a ticket type share."""
 _LAST_PLACES: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
@@ -52,14 +56,14 @@ _STEP_PLACES: Final = {
 
 
 class Sales(NamedTuple):
-    """The tickets by category: those that have a place, and with them those that wait for one."""
+    """Ticket counts by price step: `taken` hold a seat, and `wanted` also includes waitlisted tickets."""
 
     taken: Mapping[str, int]
     wanted: Mapping[str, int]
 
 
 class Offer:
-    """The tickets and extras of an event, with what a form changes."""
+    """Applies the form's changes to an event's ticket types, extras and pools."""
 
     def __init__(self, event: EventOut, form: Row, now_ms: int, sales: Sales) -> None:
         self._event = event
@@ -78,7 +82,7 @@ class Offer:
         self._moved = False
         self._fields: dict[str, str] = {}
         self.boxes: dict[str, str] = {}
-        """The boxes that remove a ticket, by its categories."""
+        """The form field that deleted a ticket type, by the key of each of its price steps."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
         self._taken = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
         for row in form.rows("p"):
@@ -101,10 +105,10 @@ class Offer:
         self._tickets.append([*steps, last])
         self._name_fields(last, row, _LAST_PLACES)
         if not row.text("who"):
-            self._for_all.update(category["key"] for category in self._tickets[-1])
+            self._for_all.update(entry["key"] for entry in self._tickets[-1])
 
     def limit_days(self, form: Row) -> None:
-        """A pool with a day's key limits that day, and each ticket for the day takes a seat of it."""
+        """Apply per-day capacities: each ticket takes a seat in the pool of every day it is valid on."""
         days = [day.key for day in self._event.days]
         if form.text("seats_day") and self._house:
             for day in days:
@@ -117,20 +121,20 @@ class Offer:
                 ):
                     if pool and pool not in days and self.pools[pool]["capacity"] == house:
                         self.pools[pool]["capacity"] = seats * len(days)
-        known = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
-        for category in self.categories:
-            own = category.get("days") or None
-            is_changed = form.text("seats_day") or known.get(category["key"], ()) != own
-            if is_changed and is_for_people(category) and isinstance(category["pools"], list):
-                others = [pool for pool in category["pools"] if pool not in days]
-                category["pools"] = others + [day for day in own or days if day in self.pools]
+        existing = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
+        for entry in self.categories:
+            valid_days = entry.get("days") or None
+            is_changed = form.text("seats_day") or existing.get(entry["key"], ()) != valid_days
+            if is_changed and is_for_people(entry) and isinstance(entry["pools"], list):
+                others = [pool for pool in entry["pools"] if pool not in days]
+                entry["pools"] = others + [day for day in valid_days or days if day in self.pools]
 
-    # -- what was read
+    # -- results
 
     @property
     def categories(self) -> list[TicketTypeBody]:
         """All prices of all tickets and extras."""
-        return [category for ticket in self._tickets for category in ticket]
+        return [entry for ticket in self._tickets for entry in ticket]
 
     @property
     def keys(self) -> list[str]:
@@ -141,15 +145,12 @@ class Offer:
     def costs(self) -> bool:
         """Whether something has to be paid."""
         return any(
-            category["price"]["amount_minor"] or category["minimum_minor"] is not None
-            for category in self.categories
+            entry["price"]["amount_minor"] or entry["minimum_minor"] is not None for entry in self.categories
         )
 
     def all_prices(self, keys: Collection[str]) -> list[str]:
-        """The categories of these tickets and extras."""
-        return [
-            category["key"] for ticket in self._tickets if ticket[-1]["key"] in keys for category in ticket
-        ]
+        """Return the keys of all price steps of these ticket types."""
+        return [entry["key"] for ticket in self._tickets if ticket[-1]["key"] in keys for entry in ticket]
 
     def chosen(self, row: Row, *, before: bool = False) -> list[str]:
         """The tickets and extras that are ticked in a row."""
@@ -158,19 +159,21 @@ class Offer:
         return [key for key in self.keys if row.text(f"for.{key}")]
 
     def mentioned(self, keys: list[str]) -> list[str]:
-        """These categories without those that are gone, and with the new prices of their tickets."""
-        there = {category["key"] for category in self.categories}
-        known = {ticket_type.key for ticket_type in self._event.categories}
-        return [key for key in keys if key in there] + [k for k in self.all_prices(keys) if k not in known]
+        """Return the keys without deleted price steps, and with new steps of the same ticket types."""
+        remaining = {entry["key"] for entry in self.categories}
+        existing = {ticket_type.key for ticket_type in self._event.categories}
+        return [key for key in keys if key in remaining] + [
+            key for key in self.all_prices(keys) if key not in existing
+        ]
 
-    def is_for_all(self, category: TicketTypeBody) -> bool:
-        """Whether the form says that everybody can buy it."""
-        return category["key"] in self._for_all
+    def is_for_all(self, entry: TicketTypeBody) -> bool:
+        """Whether the form makes this price step available without a code."""
+        return entry["key"] in self._for_all
 
     def in_order(self) -> list[TicketTypeBody]:
-        """All categories; in their old order, if nobody moved, added or removed one."""
+        """Return all price steps, in their original order unless any were moved, added or removed."""
         before = [ticket_type.key for ticket_type in self._event.categories]
-        body = {category["key"]: category for category in self.categories}
+        body = {entry["key"]: entry for entry in self.categories}
         if body.keys() == set(before) and not self._moved:
             return [body[key] for key in before]
         return [*body.values()]
@@ -178,28 +181,28 @@ class Offer:
     def places(self) -> dict[str, str]:
         """The fields of the form by JSON pointer."""
         places = {"/categories": next(iter(self.boxes.values()), "")}  # if none is left
-        for index, category in enumerate(self.in_order()):
+        for index, entry in enumerate(self.in_order()):
             for end in _LAST_PLACES | _STEP_PLACES:
-                if field := self._fields.get(f"{category['key']}{end}"):
+                if field := self._fields.get(f"{entry['key']}{end}"):
                     places[f"/categories/{index}{end}"] = field
         for index, pool in enumerate(self.pools):
             if field := self._fields.get(f"pool {pool}"):
                 places[f"/pools/{index}"] = field
         return places
 
-    # -- how it is read
+    # -- parsing
 
     def _read_shared(self, row: Row) -> None:
-        """The seats that several tickets share. Tickets without a limit of their own follow them."""
+        """Parse a shared capacity, and resize the ticket types that have no lower limit of their own."""
         pool = self.pools.get(row.text("key"))
         if pool is None or not row.changed("seats"):
             return
         before = pool["capacity"]
         self._resize(pool["key"], row, "seats")
         for ticket in self._known.values():
-            own = self.pools.get(ticket.pool)
-            if pool["key"] == self._house and own is not None and own["capacity"] >= before:
-                own["capacity"] = self.pools[pool["key"]]["capacity"]
+            own_pool = self.pools.get(ticket.pool)
+            if pool["key"] == self._house and own_pool is not None and own_pool["capacity"] >= before:
+                own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
         """Set a capacity as typed, in tickets, or else to that of the price area or of all tickets."""
@@ -211,14 +214,17 @@ class Offer:
         elif capacity is None:
             house = self.pools.get(row.text("area") or self._house)
             capacity = ParseFailure("missing") if house is None or pool == self._house else house["capacity"]
-        users = (ticket_type.key for ticket_type in self._event.categories if pool in ticket_type.pools)
-        sold = sum(self._sales.taken.get(key, 0) for key in users)
+        type_keys = (ticket_type.key for ticket_type in self._event.categories if pool in ticket_type.pools)
+        sold = sum(self._sales.taken.get(key, 0) for key in type_keys)
         if isinstance(capacity, int) and capacity < sold:
             capacity = ParseFailure("fewer_than_sold", count=sold // seat_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _removed(self, row: Row, ticket: SteppedTicketType | None) -> bool:
-        """Remove a ticket that nobody could buy yet. Later it ends and is hidden instead."""
+        """Delete a ticket type, and return whether it can be dropped.
+
+        A published one must be hidden instead.
+        """
         if ticket is None:
             return True
         if self._draft:
@@ -228,7 +234,7 @@ class Offer:
         return self._draft
 
     def _ticket(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
-        """The category with the last price."""
+        """Parse a row into the entry for its last price step."""
         body: TicketTypeBody = (
             self._new(row, extra=extra) if ticket is None else msgspec.to_builtins(ticket.last)
         )
@@ -274,22 +280,22 @@ class Offer:
         price = {"amount_minor": 0, "currency": self._currency}
         return {**_NEW, "key": key, "pools": pools, "price": price, "addon_to": [] if extra else None}
 
-    def _key(self, wanted: str) -> str:
-        key = unique(wanted, self._taken)
+    def _key(self, base_key: str) -> str:
+        key = unique(base_key, self._taken)
         self._taken.add(key)
         return key
 
     def _set_price(self, row: Row, body: TicketTypeBody) -> None:
-        """The price, or the usual price and the least that people can choose."""
+        """Set the price and, if buyers choose what to pay, the minimum."""
         currency = self._currency if self._recoined else body["price"]["currency"]
-        price, least = row.amount("price", currency), None
+        price, minimum = row.amount("price", currency), None
         if row.text("least"):
-            least = row.amount("least", currency)
-            price = price or least
-        body |= {"price": {"amount_minor": price, "currency": currency}, "minimum_minor": least}
+            minimum = row.amount("least", currency)
+            price = price or minimum
+        body |= {"price": {"amount_minor": price, "currency": currency}, "minimum_minor": minimum}
 
     def _set_places(self, row: Row, ticket: SteppedTicketType | None, body: TicketTypeBody) -> None:
-        """How many people the ticket admits, and from which pools. A donation needs no pool."""
+        """Set how many people the ticket admits, and its pools. A donation needs no pool."""
         if row.changed("admits"):
             body["admits"] = row.whole("admits") if row.text("admits") else 1
             if ticket and not self._draft:
@@ -317,7 +323,7 @@ class Offer:
             )
 
     def _set_extra(self, row: Row, body: TicketTypeBody) -> None:
-        """What only extras have: the group of which people choose one, and the tickets that it goes with."""
+        """Set an extra's group of alternatives and the ticket types to which it can be added."""
         if row.changed("group"):
             body["group"] = short_name(row.text("group")) or None
         if self.chosen(row) != self.chosen(row, before=True):
@@ -326,7 +332,7 @@ class Offer:
             body["addon_to"] = self.mentioned(body["addon_to"]) or ParseFailure("no_ticket_left")
 
     def _limit(self, row: Row, pool: str, body: TicketTypeBody) -> None:
-        """Limit a ticket that exists. Once people can buy it, only its number can change."""
+        """Set an existing ticket type's limit. After publication, a limit can be resized but not added."""
         if pool:
             self._resize(pool, row, "seats")
         elif self._draft:
@@ -339,74 +345,78 @@ class Offer:
     def _steps(
         self, row: Row, ticket: SteppedTicketType | None, last: TicketTypeBody
     ) -> list[TicketTypeBody]:
-        """The categories with the prices before the last one."""
-        known = {} if ticket is None else {step.key: step for step in ticket.steps}
+        """Parse the price steps before the last one."""
+        existing = {} if ticket is None else {step.key: step for step in ticket.steps}
         body: list[TicketTypeBody] = []
-        for inner in row.rows("s"):
-            step = known.get(inner.text("key"))
-            if inner.text("until") or inner.text("sold") or inner.text("price"):
-                body.append(self._step(row, inner, step, last))
+        for step_row in row.rows("s"):
+            step = existing.get(step_row.text("key"))
+            if step_row.text("until") or step_row.text("sold") or step_row.text("price"):
+                body.append(self._step(row, step_row, step, last))
             elif step is not None and not self._draft:  # it was on sale, and ends now
                 closes_at = step.closes_at if is_over(step.closes_at, self._now_ms) else self._now
                 body.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(last))
             elif step is not None and ticket is not None:
                 self.pools.pop(step_pool(step, ticket.last), None)
-        for before, category in pairwise(body):
-            category["after"] = before["key"]
+        for before, entry in pairwise(body):
+            entry["after"] = before["key"]
         return body
 
-    def _step(self, row: Row, inner: Row, step: CategoryOut | None, last: TicketTypeBody) -> TicketTypeBody:
-        """An earlier price of a ticket: until a day, until so many are sold, or both."""
+    def _step(
+        self, row: Row, step_row: Row, step: CategoryOut | None, last: TicketTypeBody
+    ) -> TicketTypeBody:
+        """Parse an earlier price step, which ends on a date, after a quantity, or both."""
         body: TicketTypeBody = (
             msgspec.to_builtins(step)
             if step
             else {**last, "key": self._key(last["key"]), "after": None, "minimum_minor": None}
         )
         body |= _shared(last)
-        if step is None or inner.changed("title") or row.changed("title"):
-            own = inner.text("title")
+        if step is None or step_row.changed("title") or row.changed("title"):
+            step_title = step_row.text("title")
             body["title"] = (
-                worded(body["title"] if step else None, own, row.language) if own else last["title"]
+                worded(body["title"] if step else None, step_title, row.language)
+                if step_title
+                else last["title"]
             )
-        if step is None or inner.changed("price") or self._recoined:
+        if step is None or step_row.changed("price") or self._recoined:
             currency = last["price"]["currency"]
-            body["price"] = {"amount_minor": inner.amount("price", currency), "currency": currency}
+            body["price"] = {"amount_minor": step_row.amount("price", currency), "currency": currency}
         body |= {
             "tax_parts": scaled_parts(last, body["price"]["amount_minor"]),
             "worth_minor": last["worth_minor"],
         }
-        if step is None or inner.changed("until"):
-            body["closes_at"] = inner.instant("until", self._event.time_zone)
-        self._limit_step(inner, step, body, last)
-        if body["closes_at"] is None and not inner.text("sold"):
+        if step is None or step_row.changed("until"):
+            body["closes_at"] = step_row.instant("until", self._event.time_zone)
+        self._limit_step(step_row, step, body, last)
+        if body["closes_at"] is None and not step_row.text("sold"):
             body["closes_at"] = ParseFailure("no_end")
-        self._name_fields(body, inner, _STEP_PLACES)
+        self._name_fields(body, step_row, _STEP_PLACES)
         self._name_fields(body, row, _LAST_PLACES)
         return body | self._end(row, body)
 
     def _limit_step(
-        self, inner: Row, step: CategoryOut | None, body: TicketTypeBody, last: TicketTypeBody
+        self, step_row: Row, step: CategoryOut | None, body: TicketTypeBody, last: TicketTypeBody
     ) -> None:
-        """Until how many are sold at an earlier price, which takes a seat wherever the last one does."""
+        """Set a price step's pools: those of the last step, plus its own if it has a quantity limit."""
         if isinstance(last["pools"], ParseFailure):
             return
         pool = step_pool(step, self._known[last["key"]].last) if step else ""
-        if inner.text("sold") and not pool and step is not None and not self._draft:
+        if step_row.text("sold") and not pool and step is not None and not self._draft:
             body["pools"] = ParseFailure("late_limit")
             return
-        if inner.text("sold") and not pool:
+        if step_row.text("sold") and not pool:
             pool = self._key(body["key"])
-        if pool and self._draft and not inner.text("sold"):
+        if pool and self._draft and not step_row.text("sold"):
             del self.pools[pool]
             pool = ""
-        elif pool and (step is None or inner.changed("sold") or inner.outermost.changed("admits")):
-            self._resize(pool, inner, "sold")
+        elif pool and (step is None or step_row.changed("sold") or step_row.outermost.changed("admits")):
+            self._resize(pool, step_row, "sold")
         pools = [*last["pools"], *([pool] if pool else [])]
         if set(pools) != set(body["pools"]):
             body["pools"] = pools
 
     def _end(self, row: Row, body: TicketTypeBody) -> dict[str, Any]:
-        """Take a category off sale now, if the form says so."""
+        """Return the fields that take a price step off sale now, if the form requests that."""
         ends = row.text("gone") or (row.text("off") and row.changed("off"))
         if not ends or is_over(body["closes_at"], self._now_ms):
             return {}
@@ -416,20 +426,20 @@ class Offer:
             return {"closes_at": ParseFailure("sold_already", count=sold)}
         return {"closes_at": self._now, "opens_at": None}
 
-    def _name_fields(self, category: TicketTypeBody, row: Row, places: Mapping[str, str]) -> None:
-        """Note which field each part of a category comes from, unless that is known."""
-        named = {f"{category['key']}{end}": row.prefix + name for end, name in places.items()}
+    def _name_fields(self, entry: TicketTypeBody, row: Row, places: Mapping[str, str]) -> None:
+        """Record the form field for each part of an entry, keeping earlier records."""
+        named = {f"{entry['key']}{end}": row.prefix + name for end, name in places.items()}
         self._fields = named | self._fields
 
 
 def admits_of(row: Row) -> int:
-    """1 also if the field is unreadable, which the request reports."""
+    """Return how many people the row's ticket admits; 1 if the field is empty or invalid."""
     admits = row.whole("admits")
     return admits if isinstance(admits, int) else 1
 
 
-def is_for_people(category: TicketTypeBody) -> bool:
-    return category["addon_to"] is None and category.get("admits") != 0
+def is_for_people(entry: TicketTypeBody) -> bool:
+    return entry["addon_to"] is None and entry.get("admits") != 0
 
 
 def _shared(last: TicketTypeBody) -> TicketTypeBody:

@@ -1,4 +1,4 @@
-"""How the form of the page Tickets writes texts, amounts and times, and reads them."""
+"""Formats and parses the texts, amounts and times in the form of the Tickets page."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def plain(text: TextOut | None) -> str:
 
 
 def worded(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
-    """A text as edited. People's translations stay; a new one is in the page's language."""
+    """Apply an edit to a translatable text, keeping custom translations. New texts use `language`."""
     if not text:
         return None
     default = language if before is None else before["default"]
@@ -53,12 +53,12 @@ def local(instant: str | None, zone: str) -> str:
 
 
 def last_day(instant: str | None, zone: str) -> str:
-    """The last day before a time: who sells until midnight means the day before."""
+    """Format a deadline as its last day, so that midnight counts as the previous day."""
     return "" if instant is None else f"{day_before(instant, zone):%Y-%m-%d}"
 
 
 def day_before(instant: str, zone: str) -> date:
-    """The day that ends with a time, or during it."""
+    """Return the local date of the moment just before `instant`."""
     return (_moment(instant, zone) - timedelta(microseconds=1)).date()
 
 
@@ -67,14 +67,14 @@ def _moment(instant: str, zone: str) -> datetime:
 
 
 class Row:
-    """The fields of one row, beside what they were when nobody had changed them.
+    """The submitted and original values of the form fields with a common prefix.
 
-    What somebody did not change is not read, so that it stays exactly as it is.
+    Callers parse only changed fields, so that other values stay exactly as stored.
     """
 
-    def __init__(self, fields: Fields, shown: Fields, prefix: str = "") -> None:
+    def __init__(self, fields: Fields, original: Fields, prefix: str = "") -> None:
         self._fields = fields
-        self._shown = shown
+        self._shown = original
         self.prefix = prefix
         self.language = fields.get("lang", "en")
 
@@ -85,7 +85,9 @@ class Row:
         rows = {
             number: Row(self._fields, self._shown, f"{self.prefix}{letter}{number}.") for number in numbers
         }
-        return [rows[number] for number in sorted(rows, key=lambda each: (rows[each].place(each), each))]
+        return [
+            rows[number] for number in sorted(rows, key=lambda number: (rows[number].place(number), number))
+        ]
 
     @property
     def outermost(self) -> Row:
@@ -93,16 +95,16 @@ class Row:
         return Row(self._fields, self._shown, self.prefix.partition(".")[0] + ".")
 
     def place(self, number: int) -> int:
-        """Where it stands among the others; its number if nobody says so."""
+        """Return the row's sort position, or `number` if the form has none."""
         place = whole_number(self.text("place"))
         return number if place is None else place
 
     def text(self, name: str) -> str:
-        """What somebody typed."""
+        """Return a field's submitted text, stripped."""
         return self._fields.get(self.prefix + name, "").strip()
 
     def before(self, name: str) -> str:
-        """What stood there."""
+        """Return a field's original text."""
         return self._shown.get(self.prefix + name, "")
 
     def changed(self, *names: str) -> bool:
@@ -110,17 +112,17 @@ class Row:
         return any(self.text(name) != self.before(name) for name in names)
 
     def amount(self, name: str, currency: str) -> int | ParseFailure:
-        """An amount in minor units; nothing is free."""
+        """Parse an amount in minor units; 0 if the field is empty."""
         text = self.text(name)
         return parse_amount(text, currency, self.language) if text else 0
 
     def whole(self, name: str) -> int | ParseFailure | None:
-        """A number, if there is one."""
+        """Parse a whole number; None if the field is empty."""
         text = self.text(name)
         return parse_count(text) if text else None
 
     def percent(self, name: str) -> float | ParseFailure:
-        """A percentage; nothing is 0."""
+        """Parse a percentage; 0 if the field is empty."""
         text = self.text(name)
         hundredths = parse_percent(text, self.language) if text else 0
         return hundredths / 100 if isinstance(hundredths, int) else hundredths

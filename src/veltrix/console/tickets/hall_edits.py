@@ -1,4 +1,4 @@
-"""Changes to a seating plan: generated rows, and what happens to selected seats."""
+"""Edits a seating plan (`hall`): adds generated rows, and changes selected seats."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ NUMBERINGS: Final[dict[str, Callable[[range], Sequence[int]]]] = {
 """The numbers of a row from left to right. Odd and even ones rise from the middle."""
 _NO_SELECTION: Final = FieldFault("/selection", "no_seats_selected")
 _ROWS_FAULTS: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
-"""The form for new rows has no lines that a fault could name."""
+"""Replacement error codes for the new-rows form, which has no line numbers to refer to."""
 _RANGE_WORD: Final = re.compile(" (?:to|bis|à) ", re.IGNORECASE)
 SeatEdit = Callable[[Seat], Seat | None]
 EDITS: Final[dict[str, SeatEdit]] = {
@@ -48,7 +48,7 @@ EDITS: Final[dict[str, SeatEdit]] = {
 
 @contextmanager
 def hall_errors_at(field: str) -> Iterator[None]:
-    """Raise a mistake in a plan as the `Problem` of a form's field."""
+    """Convert a `HallError` into a validation `Problem` for a form field."""
     try:
         yield
     except HallError as error:
@@ -57,7 +57,10 @@ def hall_errors_at(field: str) -> Iterator[None]:
 
 
 def with_rows(hall: Hall | None, fields: Fields) -> str:
-    """The plan with the form's rows behind their section, in its last price area. Raises `Problem`."""
+    """Return the plan with the form's rows appended to their section, in its last price area.
+
+    Raises `Problem`.
+    """
     count = count_up_to("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
@@ -71,10 +74,13 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         raise invalid_body(FieldFault("/section", "too_long", {"most": limits.SECTION_NAME_MAX_CHARS}))
     if not rows:
         raise invalid_body(FieldFault("/rows", "missing"))
-    spots = list(hall.spots.values()) if hall else []
-    in_front = [seat for seat in spots if seat.section == name]
-    pools = [DEFAULT_POOL, *(seat.pool for seat in spots + in_front if seat.pool != WHEELCHAIR_POOL)]
-    if rows.isdecimal() and not in_front:  # how many, since no section begins with a single row "12"
+    existing_seats = list(hall.spots.values()) if hall else []
+    section_seats = [seat for seat in existing_seats if seat.section == name]
+    pools = [
+        DEFAULT_POOL,
+        *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),
+    ]
+    if rows.isdecimal() and not section_seats:  # how many, since no section begins with a single row "12"
         rows = f"1-{rows}"
     if fields.get("tables"):
         rows = ",".join(TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in rows.split(","))
@@ -83,13 +89,15 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         return write_hall(parse_sections([*before, f"= {name}", f"[{pools[-1]}]", f"{rows}: {seats}"]))
 
 
-def count_up_to(field: str, text: str, most: int) -> int:
+def count_up_to(field: str, text: str, maximum: int) -> int:
     count = parse_count(text)
     if isinstance(count, ParseFailure):
         raise invalid_body(FieldFault(f"/{field}", count.code, count.params))
-    if not 1 <= count <= most:
+    if not 1 <= count <= maximum:
         raise invalid_body(
-            FieldFault(f"/{field}", "too_large" if count > most else "too_small", {"least": 1, "most": most})
+            FieldFault(
+                f"/{field}", "too_large" if count > maximum else "too_small", {"least": 1, "most": maximum}
+            )
         )
     return count
 
@@ -97,13 +105,13 @@ def count_up_to(field: str, text: str, most: int) -> int:
 def selected_spots(section: Section, selection: str) -> list[Seat]:
     """The seats that a text such as `A-E; K: 5-8` names: whole rows, or some seats. Raises `Problem`."""
     parts = [part for part in selection.split(";") if part.strip()]
-    whole = {row for row, _ in _named(f"{rows}: 1" for rows in parts if ":" not in rows)}
-    single = _named(part for part in parts if ":" in part)
+    whole_rows = {row for row, _ in _named(f"{rows}: 1" for rows in parts if ":" not in rows)}
+    single_seats = _named(part for part in parts if ":" in part)
     seats = [
         seat
         for row in section.rows
         for seat in row.cells
-        if seat and (row.name.casefold() in whole or (row.name.casefold(), seat.number) in single)
+        if seat and (row.name.casefold() in whole_rows or (row.name.casefold(), seat.number) in single_seats)
     ]
     if not seats:
         raise invalid_body(_NO_SELECTION)
@@ -119,7 +127,7 @@ def _named(lines: Iterable[str]) -> set[tuple[str, str]]:
 
 
 def into_area(pool: str) -> SeatEdit:
-    """Blocked seats stay blocked."""
+    """Return an edit that moves seats to a price area. Blocked seats stay blocked."""
     return lambda seat: replace(
         seat, pool=pool, kind=seat.kind if seat.kind is SeatKind.BLOCKED else SeatKind.SEAT
     )
@@ -149,7 +157,7 @@ def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
 
 
 def _edited_run(from_aisle: Iterable[Seat], edit: SeatEdit) -> Iterator[Seat | None]:
-    """Seats that join the wheelchair pool become a space and its companion in turn."""
+    """Edit adjacent seats. In the wheelchair pool they alternate between space and companion seat."""
     needs_companion = False
     for cell in from_aisle:
         seat = edit(cell)

@@ -58,7 +58,7 @@ class HallPages:
 
     @console_form(f"{_PLAN}/area", "setPriceArea", Scope.WRITE)
     async def set_area(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Move the selected seats to an `area`, which gets a ticket type if it is new. Without one, ask."""
+        """Ask for a price area, or move the selected seats to it. A new area gets a ticket type."""
         event = await read_event(visitor)
         with on_problem(_area_dialog, visitor, event, fields), hall_errors_at("selection"):
             hall, seats = _selection(event, fields)
@@ -155,7 +155,7 @@ def _render(
     problem: Problem | None,
     **values: object,
 ) -> HttpResponse:
-    """A fault that has no field of its own is shown at the form's main field."""
+    """Render a seating page, showing errors without a matching field at the form's main field."""
     main = next((name for name in ("selection", "rows", "hall") if name in fields), "file")
     faults: dict[str, str] = {}
     for pointer, text in visitor.faults(problem).items():
@@ -245,7 +245,7 @@ def _text_dialog(
 
 
 async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> HttpResponse:
-    """The file is not stored, so the form for its columns carries it. Raises `Problem`."""
+    """Preview an imported plan. The file is not stored, so the form carries its content. Raises `Problem`."""
     with suppress(KeyError, ValueError):
         upload = upload._replace(content=b64decode(upload.fields["content"]))
     letters = map(column_letters, range(limits.SPREADSHEET_COLUMNS_MAX))

@@ -1,4 +1,7 @@
-"""What a changed seating plan does to an event's pools and ticket types. A price area is a numbered pool."""
+"""Updates an event's pools and ticket types when its seating plan (`hall`) changes.
+
+A price area is a pool whose seats are numbered.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +31,12 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     if not text.strip():
         return replace(event, hall=msgspec.UNSET, choose_spots=False)
     capacities, areas = {pool.key: pool.capacity for pool in event.pools}, parse_hall(text).capacities
-    gone = [pool for pool in price_areas(event) or [house_pool(event)] if pool and pool not in areas]
+    removed = [pool for pool in price_areas(event) or [house_pool(event)] if pool and pool not in areas]
     added = [pool for pool in areas if pool not in capacities and pool != WHEELCHAIR_POOL]
     changed = replace(event, hall=text)
-    for old, new in zip((pool for pool in gone if pool != WHEELCHAIR_POOL), added, strict=False):
+    for old, new in zip((pool for pool in removed if pool != WHEELCHAIR_POOL), added, strict=False):
         changed = _with_successor(changed, old, new)
-    resized = {pool.key: 0 if pool.key in gone else pool.capacity for pool in changed.pools}
+    resized = {pool.key: 0 if pool.key in removed else pool.capacity for pool in changed.pools}
     resized |= price_areas(changed)
     for before, ticket in zip(ticket_types(event), ticket_types(changed), strict=True):
         old, new = seats_pool(event, before), seats_pool(changed, ticket)
@@ -43,7 +46,7 @@ def with_hall(event: EventOut, text: str) -> EventOut:
 
 
 def _with_successor(event: EventOut, old: str, new: str) -> EventOut:
-    """Published ticket types keep their pools, so there the new area takes the old key."""
+    """Replace price area `old` with `new`. Published events and series keep the old pool key."""
     if event.status != "draft" or event.series or event.id.startswith(SERIES):
         hall = parse_hall(event.hall or "")
         seats = (seat for seat in hall.spots.values() if seat.pool == new)
@@ -66,11 +69,16 @@ def hall_patch(event: EventOut, changed: EventOut) -> dict[str, Any]:
     }
 
 
-def area_ticket_patch(event: EventOut, area: str, sent: Fields, now_ms: int) -> dict[str, Any]:
+def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int) -> dict[str, Any]:
     """Give the area's first ticket type, or else a new one, the form's `title` and `price`."""
-    fields = fields_of(event, sent["lang"], now_ms) | {"lang": sent["lang"]}
+    fields = fields_of(event, submitted["lang"], now_ms) | {"lang": submitted["lang"]}
     rows = Row(fields, {}).rows("t")
     prefix = next((row.prefix for row in rows if row.text("area") == area), f"t{len(rows)}.")
-    own = {"title": sent.get("title", ""), "price": sent.get("price", ""), "area": area, "open": "1"}
-    fields |= {prefix + name: text for name, text in own.items()}
+    row_fields = {
+        "title": submitted.get("title", ""),
+        "price": submitted.get("price", ""),
+        "area": area,
+        "open": "1",
+    }
+    fields |= {prefix + name: text for name, text in row_fields.items()}
     return patch_of(fields, event, now_ms, Sales({}, {})).body

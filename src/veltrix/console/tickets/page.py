@@ -45,7 +45,7 @@ _DIALOGS: Final = {
     "currency": ("currency",),
     "discounts": ("d",),
 }
-"""The dialogs, with how the names of their fields begin."""
+"""The field name prefixes of each dialog."""
 
 
 class TicketPages:
@@ -54,47 +54,48 @@ class TicketPages:
 
     @console_page("GET", "/events/{event}/tickets", "tickets", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """`edit` opens a row or a dialog, and `add` a new row, perhaps for a price `area`."""
+        """Show the page. `edit` opens a row or dialog, and `add` a new row, optionally for a price `area`."""
         event, query = await read_event(visitor), visitor.query
         edit, add = query.get("edit", ""), query.get("add", "")
-        if add or edit in _DIALOGS or edit.startswith("c-"):  # a code's form has its text
+        if add or edit in _DIALOGS or edit.startswith("c-"):  # a code's form reveals the code
             visitor.require(Scope.WRITE)
         fields = with_open_row(_fields(visitor, event), edit, add)
         return await _page(visitor, event, fields | {"dialog": edit, "area": query.get("area", "")})
 
     @console_form("/events/{event}/tickets", "saveTickets", Scope.WRITE, limits.TICKETS_FORM_MAX_BYTES)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the fields that were sent, or only show another option. What others changed meanwhile stays,
-        or is shown."""
-        sent = with_only_ticket(fields)
-        key = sent.get("key") or visitor.new_key()
+        """Save the form, merging concurrent changes, or redisplay it with another option (`do`)."""
+        submitted = with_only_ticket(fields)
+        key = submitted.get("key") or visitor.new_key()
         for attempt in range(_ATTEMPTS):
             event = await read_event(visitor)
-            merged = merge_form(sent, _fields(visitor, event))
+            merged = merge_form(submitted, _fields(visitor, event))
             fields = merged.fields
             if not merged.is_conflict_free:
                 return await _page(visitor, event, fields, CHANGED, faults_of(visitor, merged))
-            if "do" in sent:
-                fields, added = with_option(fields, sent["do"])
+            if "do" in submitted:
+                fields, added = with_option(fields, submitted["do"])
                 return await _page(visitor, event, fields, added=added)
             patch, sales = Patch({}, {}), await _sales(visitor, event)
             try:
-                if "action" in sent:
+                if "action" in submitted:
                     deleted = TicketsView(visitor, event, sales).deleted
-                    fields = with_action(fields, sent["action"], sent.get("row", ""), deleted)
+                    fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
-                if not confirmed(sent) and (question := await _ask(visitor, event, sent, patch, sales)):
+                if not confirmed(submitted) and (
+                    question := await _ask(visitor, event, submitted, patch, sales)
+                ):
                     return question
                 path = f"/v1/events/{event.id}"
                 await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
             except Problem as problem:
                 if problem.code in OUTDATED and patch.body:
-                    continue  # somebody was faster
+                    continue  # the event was changed concurrently
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
-            is_merged = sent.get("version", str(event.version)) != str(event.version)
-            is_asked = patch.is_first_price and event.status != "draft"  # a draft has its checklist
-            page = "settings/methods?from=first_price" if is_asked else "tickets"
+            is_merged = submitted.get("version", str(event.version)) != str(event.version)
+            asks_for_methods = patch.is_first_price and event.status != "draft"  # a draft has its checklist
+            page = "settings/methods?from=first_price" if asks_for_methods else "tickets"
             return visitor.go(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
         raise Problem("event_busy")
 
@@ -135,19 +136,19 @@ async def _sales(visitor: Visitor, event: EventOut) -> Sales:
 
 
 async def _ask(
-    visitor: Visitor, event: EventOut, sent: Fields, patch: Patch, sales: Sales
+    visitor: Visitor, event: EventOut, submitted: Fields, patch: Patch, sales: Sales
 ) -> HttpResponse | None:
-    """The question before the sale closes, or before a row is deleted. What will be refused needs none."""
+    """Return the confirmation for closing the sale or deleting a row, if needed and the input is valid."""
     if not patch.is_readable:
         return None
     if patch.question:
-        return ask(visitor, event, sent, patch.question, await people_of(visitor, event))
-    if sent.get("action") != "delete":
+        return ask(visitor, event, submitted, patch.question, await people_of(visitor, event))
+    if submitted.get("action") != "delete":
         return None
-    letter = sent["row"][0]
+    letter = submitted["row"][0]
     rows = TicketsView(visitor, event, sales).rows[letter]
-    title = next((row.title for row in rows if row.name == sent["row"]), "")
-    return ask(visitor, event, sent, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
+    title = next((row.title for row in rows if row.name == submitted["row"]), "")
+    return ask(visitor, event, submitted, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
 
 
 async def _page(
@@ -164,11 +165,11 @@ async def _page(
     form = {"key": visitor.new_key(), "version": event.version}
     form["seen"] = field_hashes(_fields(visitor, event), event.version)
     row, dialog = _place_of(fields, faults)
-    shown = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
+    visible_prefixes = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
     unplaced = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
         for name, text in faults.items()
-        if not name.startswith(shown) or name.endswith(".gone")
+        if not name.startswith(visible_prefixes) or name.endswith(".gone")
     ]
     values = {"event": event, "fields": fields, "faults": faults, "view": view, "form": form}
     if dialog:
@@ -189,13 +190,13 @@ async def _page(
 
 
 def _place_of(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
-    """The open row, or else the dialog. A form that names neither is shown where its first fault is."""
+    """Return the open row or dialog, defaulting to the one with the first error."""
     if (row := open_row(fields)) or fields.get("dialog") in _DIALOGS:
         return row, "" if row else fields["dialog"]
-    wrong = "" if "action" in fields else next(iter(faults), "")
-    dialog = next((name for name, starts in _DIALOGS.items() if wrong.startswith(starts)), "")
-    is_in_row = not dialog and wrong.startswith(LETTERS) and not wrong.endswith(".gone")
-    return Row(fields, {}, wrong.partition(".")[0] + ".") if is_in_row else None, dialog
+    first_error = "" if "action" in fields else next(iter(faults), "")
+    dialog = next((name for name, starts in _DIALOGS.items() if first_error.startswith(starts)), "")
+    is_in_row = not dialog and first_error.startswith(LETTERS) and not first_error.endswith(".gone")
+    return Row(fields, {}, first_error.partition(".")[0] + ".") if is_in_row else None, dialog
 
 
 def _title_of(view: TicketsView, fields: Fields, name: str) -> str:

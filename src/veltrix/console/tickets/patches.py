@@ -1,7 +1,7 @@
-"""What the form of the page Tickets changes in an event.
+"""Converts the form of the Tickets page into a merge patch for the event.
 
-The API replaces lists as a whole, so the event's own entries are sent again, with what somebody changed.
-`Patch.places` says which field an entry came from, to show faults there.
+The API replaces lists as a whole, so a patch resends unchanged entries. `categories` are ticket types, with
+one entry per price step.
 """
 
 from __future__ import annotations
@@ -38,9 +38,11 @@ _NEW_CODE: Final[Mapping[str, Any]] = {
 
 
 class Patch(NamedTuple):
-    """A merge patch for an event. `places` has the fields of the form by JSON pointer. `question` is asked
-    first, because nobody could register afterwards, or nobody without a code. `is_first_price`: the event
-    was free until now."""
+    """A merge patch for an event.
+
+    `places` maps JSON pointers to form fields. `question` names the confirmation needed if the patch ends the
+    public sale. `is_first_price` means that the event was free until now.
+    """
 
     body: dict[str, Any]
     places: Mapping[str, str]
@@ -59,24 +61,24 @@ class Patch(NamedTuple):
 
 
 def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patch:
-    """What the form changes. `fields` are complete: what the form did not have is as the event has it."""
+    """Build the patch. `fields` must be complete, with current values for fields that were not submitted."""
     form = Row(fields, fields_of(event, fields.get("lang", "en"), now_ms))
-    offer = Offer(event, form, now_ms, sales)
+    parser = Offer(event, form, now_ms, sales)
     for letter, extra in ROWS.items():
         for row in form.rows(letter):
-            offer.read(row, extra=extra)
-    offer.limit_days(form)
-    codes = {name: [*_codes(form, letter, event, offer)] for letter, name in _CODES.items()}
-    _open_to_all(event, offer, codes)
+            parser.read(row, extra=extra)
+    parser.limit_days(form)
+    codes = {name: [*_codes(form, letter, event, parser)] for letter, name in _CODES.items()}
+    _open_to_all(event, parser, codes)
     body: dict[str, Any] = {
-        "pools": [*offer.pools.values()],
-        "categories": offer.in_order(),
+        "pools": [*parser.pools.values()],
+        "categories": parser.in_order(),
         "seats_per_registration": form.whole("seats_each"),
         "seats_per_person": form.whole("seats_person"),
         "one_per_email": bool(form.text("one_per_email")),
-        "quantity_discounts": [_discount(row, event, offer) for row in _discount_rows(form)],
+        "quantity_discounts": [_discount(row, event, parser) for row in _discount_rows(form)],
         **codes,
-        **_mentions(event, offer),
+        **_mentions(event, parser),
     }
     for row in form.rows("t"):  # a group ticket must fit into an order
         if (
@@ -84,18 +86,18 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
             and event.seats_per_registration < admits_of(row) <= limits.SEATS_PER_REGISTRATION_MAX
         ):
             body["seats_per_registration"] = admits_of(row)
-    is_first_price = offer.costs and not any(ticket.may_cost for ticket in ticket_types(event))
-    if offer.costs and (is_first_price or event.payment is None):
+    is_first_price = parser.costs and not any(ticket.may_cost for ticket in ticket_types(event))
+    if parser.costs and (is_first_price or event.payment is None):
         body |= default_payment(event)
     before = msgspec.to_builtins(event)
-    before |= {_CODES[letter]: [*map(as_sent, known)] for letter, known in codes_of(event).items()}
+    before |= {_CODES[letter]: [*map(as_sent, existing)] for letter, existing in codes_of(event).items()}
     changed = {name: value for name, value in body.items() if value != before.get(name)}
     places = {
         "/seats_per_registration": "seats_each",
         "/seats_per_person": "seats_person",
         "/payment": "currency",
     }
-    places |= offer.places() | _places_of_codes(form) | _places_of_removed(body, offer)
+    places |= parser.places() | _places_of_codes(form) | _places_of_removed(body, parser)
     for index, row in enumerate(_discount_rows(form)):
         places |= {
             f"/quantity_discounts/{index}/{name}": row.prefix + name for name in ("percent", "min_tickets")
@@ -108,7 +110,7 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
 
 
 def default_payment(event: EventOut) -> dict[str, Any]:
-    """The change after which people have a way to pay: at the door, or online if there is no door."""
+    """Return a patch that ensures a usable payment method: at the door, or online for an online event."""
     venue, payment = Text(event.venue.default, event.venue.values) if event.venue else None, event.payment
     if not event.join_url or attendance_with(venue, event.join_url) is not Attendance.ONLINE:
         return {} if payment else {"payment": {"at_door": True}}
@@ -129,19 +131,22 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
         key for name in _CODES.values() for code in body[name] if code["locks"] for key in code["categories"]
     }
     return any(
-        category["addon_to"] is None
-        and (with_code or not (category["hidden"] or category["needs_code"] or category["key"] in locked))
-        and not is_over(category["closes_at"], now_ms)
-        for category in body["categories"]
+        ticket_type["addon_to"] is None
+        and (
+            with_code
+            or not (ticket_type["hidden"] or ticket_type["needs_code"] or ticket_type["key"] in locked)
+        )
+        and not is_over(ticket_type["closes_at"], now_ms)
+        for ticket_type in body["categories"]
     )
 
 
-def _codes(form: Row, letter: str, event: EventOut, offer: Offer) -> Iterator[dict[str, Any]]:
+def _codes(form: Row, letter: str, event: EventOut, parser: Offer) -> Iterator[dict[str, Any]]:
     """The single codes or the batches: those that are kept, and new ones."""
-    known = {key_of(code): as_sent(code) for code in codes_of(event)[letter]}
-    taken = {*known}
+    existing = {key_of(code): as_sent(code) for code in codes_of(event)[letter]}
+    taken = {*existing}
     for row in form.rows(letter):
-        code = known.get(row.text("key"))
+        code = existing.get(row.text("key"))
         if not _is_kept(row):
             continue
         if code is None and letter == "c":
@@ -151,11 +156,11 @@ def _codes(form: Row, letter: str, event: EventOut, offer: Offer) -> Iterator[di
             taken.add(key)
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
         code = code_of(row, code, currency_of(event), event.time_zone)
-        if offer.chosen(row) != offer.chosen(row, before=True):
-            code["categories"] = offer.all_prices(offer.chosen(row))
+        if parser.chosen(row) != parser.chosen(row, before=True):
+            code["categories"] = parser.all_prices(parser.chosen(row))
         else:
             code["categories"] = _kept(
-                code["categories"], offer, code["label"] or _text_of(event, row.text("key"))
+                code["categories"], parser, code["label"] or _text_of(event, row.text("key"))
             )
         yield code
 
@@ -169,17 +174,17 @@ def _discount_rows(form: Row) -> list[Row]:
     ]
 
 
-def _discount(row: Row, event: EventOut, offer: Offer) -> dict[str, Any]:
-    known = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
-    percent, chosen = row.text("percent").removesuffix("%").strip(), offer.chosen(row)
-    is_changed = chosen != offer.chosen(row, before=True)
+def _discount(row: Row, event: EventOut, parser: Offer) -> dict[str, Any]:
+    existing = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
+    percent, chosen = row.text("percent").removesuffix("%").strip(), parser.chosen(row)
+    is_changed = chosen != parser.chosen(row, before=True)
     return {
         "min_tickets": parse_count(row.text("min_tickets")),
         "percent": parse_count(percent),
         "all_tickets": bool(row.text("all_tickets")),
-        "categories": offer.all_prices(chosen)
+        "categories": parser.all_prices(chosen)
         if is_changed
-        else _kept(known.get(row.prefix, []), offer, f"{percent} %"),
+        else _kept(existing.get(row.prefix, []), parser, f"{percent} %"),
     }
 
 
@@ -203,31 +208,34 @@ def _places_of_codes(form: Row) -> dict[str, str]:
     return places
 
 
-def _open_to_all(event: EventOut, offer: Offer, codes: Mapping[str, list[dict[str, Any]]]) -> None:
-    """Let everybody buy the tickets of which the form says so, where codes kept others out.
+def _open_to_all(event: EventOut, parser: Offer, codes: Mapping[str, list[dict[str, Any]]]) -> None:
+    """Make ticket types public where the form says so but codes currently lock them.
 
-    From then on each ticket itself says whether it needs a code, and all codes stay good for what they were.
+    The restriction moves from the codes to each ticket type's `needs_code`; all codes remain valid.
     """
     closed = closed_to_public(event)
-    whole = event.needs_access_code
-    if not any(offer.is_for_all(each) and (whole or each["key"] in closed) for each in offer.categories):
+    is_event_locked = event.needs_access_code
+    if not any(
+        parser.is_for_all(ticket_type) and (is_event_locked or ticket_type["key"] in closed)
+        for ticket_type in parser.categories
+    ):
         return
-    for category in offer.categories:
-        category["needs_code"] = not offer.is_for_all(category)
-    for code in (code for each in codes.values() for code in each if code["locks"]):
+    for ticket_type in parser.categories:
+        ticket_type["needs_code"] = not parser.is_for_all(ticket_type)
+    for code in (code for group in codes.values() for code in group if code["locks"]):
         code["locks"] = False
-        code["categories"] = code["categories"] or [each["key"] for each in offer.categories]
+        code["categories"] = code["categories"] or [ticket_type["key"] for ticket_type in parser.categories]
 
 
-def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
-    """Check-in lists and questions for some tickets, which are also for new prices of these."""
+def _mentions(event: EventOut, parser: Offer) -> dict[str, Any]:
+    """Update the ticket type keys in check-in lists, questions and time slots."""
     lists = [
-        msgspec.to_builtins(entry) | {"categories": _kept(entry.categories, offer, plain(entry.title))}
+        msgspec.to_builtins(entry) | {"categories": _kept(entry.categories, parser, plain(entry.title))}
         for entry in event.check_in_lists
     ]
     questions = [
         msgspec.to_builtins(question)
-        | {"categories": _kept(question.categories, offer, plain(question.label))}
+        | {"categories": _kept(question.categories, parser, plain(question.label))}
         for question in event.form.questions
     ]
     parts: dict[str, Any] = {"check_in_lists": lists, "programme": msgspec.to_builtins(event.programme)}
@@ -238,36 +246,36 @@ def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
             keys = item.slots.categories
             if tickets <= set(keys):  # entry times for all tickets are also for new ones
                 keys = keys + [
-                    each["key"]
-                    for each in offer.categories
-                    if is_for_people(each) and each["key"] not in timed
+                    ticket_type["key"]
+                    for ticket_type in parser.categories
+                    if is_for_people(ticket_type) and ticket_type["key"] not in timed
                 ]
-            kept = _kept(keys, offer, plain(item.title))
+            kept = _kept(keys, parser, plain(item.title))
             body["slots"]["categories"] = [*dict.fromkeys(kept)] if isinstance(kept, list) else kept
     if questions != msgspec.to_builtins(event.form.questions):
         parts["form"] = {"version": event.form.version + 1, "questions": questions}
     return parts
 
 
-def _kept(keys: list[str], offer: Offer, name: str) -> list[str] | ParseFailure:
-    """Categories that something is for, with new prices and without removed tickets.
+def _kept(keys: list[str], parser: Offer, name: str) -> list[str] | ParseFailure:
+    """Update a list of ticket type keys for new price steps and deleted types.
 
-    If none would be left, it would be for all, so the ticket has to stay.
+    Return a failure if no key remains, because an empty list would mean all ticket types.
     """
-    kept = offer.mentioned(keys)
+    kept = parser.mentioned(keys)
     return ParseFailure("still_needed", given=name, key=keys[0]) if keys and not kept else kept
 
 
-def _places_of_removed(body: Mapping[str, Any], offer: Offer) -> dict[str, str]:
-    """The boxes that remove a ticket, by pointers to what still needs it."""
+def _places_of_removed(body: Mapping[str, Any], parser: Offer) -> dict[str, str]:
+    """Map the pointers of entries that still need a deleted ticket type to the field that deleted it."""
     lists = {name: body[name] for name in (*_CODES.values(), "check_in_lists", "quantity_discounts")}
     lists["form/questions"] = body.get("form", {}).get("questions", [])
     lists["programme"] = [item.get("slots", {"categories": []}) for item in body["programme"]]
     return {
-        f"/{name}/{index}" + ("" if name == "programme" else "/categories"): offer.boxes[
-            each["categories"].params["key"]
+        f"/{name}/{index}" + ("" if name == "programme" else "/categories"): parser.boxes[
+            entry["categories"].params["key"]
         ]
-        for name, found in lists.items()
-        for index, each in enumerate(found)
-        if isinstance(each["categories"], ParseFailure)
+        for name, entries in lists.items()
+        for index, entry in enumerate(entries)
+        if isinstance(entry["categories"], ParseFailure)
     }

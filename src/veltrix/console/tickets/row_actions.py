@@ -1,4 +1,4 @@
-"""What the buttons of the page Tickets do to its fields, so that it works without scripts."""
+"""Applies the buttons of the Tickets page to its form fields, so that the page works without JavaScript."""
 
 from __future__ import annotations
 
@@ -38,17 +38,17 @@ def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     return fields if row is None else fields | {f"{row.prefix}open": "1"}
 
 
-def with_only_ticket(sent: Fields) -> Fields:
-    """A code's choice of one ticket, `c0.only`, as the field that its checkbox would send."""
-    fields = {name: text for name, text in sent.items() if not name.endswith(".only")}
-    chosen = {name.removesuffix("only"): key for name, key in sent.items() if name not in fields and key}
+def with_only_ticket(submitted: Fields) -> Fields:
+    """Convert a code's single ticket type choice (`c0.only`) into the equivalent checkbox field."""
+    fields = {name: text for name, text in submitted.items() if not name.endswith(".only")}
+    chosen = {name.removesuffix("only"): key for name, key in submitted.items() if name not in fields and key}
     return fields | {f"{prefix}for.{key}": "1" for prefix, key in chosen.items()}
 
 
 def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
-    """The fields after a button of the open row, which saves nothing; and the option that it added.
+    """Apply an option button to the open row without saving; return the fields and the added option.
 
-    `step` adds an earlier price, `remove s1` empties one, and any other name shows that option.
+    `step` adds a price step, `remove s1` clears one, and any other name reveals that option.
     """
     row = open_row(fields)
     if row is None:
@@ -65,7 +65,7 @@ def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
 
 
 def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str]) -> Fields:
-    """The fields after an item of a row's menu. A move skips `hidden_keys`. Raises `Problem`."""
+    """Apply a row's menu action to the fields. A move skips `hidden_keys`. Raises `Problem`."""
     row = find_row(fields, row_name)
     if row is None:
         raise Problem("precondition_failed")

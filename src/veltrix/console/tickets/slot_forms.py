@@ -1,7 +1,7 @@
-"""What the dialogs for time slots change in an event.
+"""Converts the time slot dialogs into event patches. A row is the consecutive slots of one programme item.
 
-Add-on slots get one category for each price. Its pool, and that of tickets which need a slot, grows with the
-slots, so that only the slots limit the sale.
+Slots sold as add-ons get one ticket type per price. Its pool, and that of tickets which need a slot, grows
+with the slots, so that only the slots limit the sale.
 """
 
 from __future__ import annotations
@@ -62,22 +62,22 @@ def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
     return rows
 
 
-def added_rows(event: EventOut, form: Row, category_title: str) -> _Body:
+def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
     """The patch with a row for each line of `titles`. Raises `Problem`."""
     taken = {item.slots.key for item in event.programme if item.slots}
     taken |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
     body, rows = _editable(event), named_rows(form.text("titles"), taken)
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
-    categories = _categories(event, body, form, category_title)
+    type_keys = _categories(event, body, form, addon_title)
     for key, title, place in rows:
-        item = {"title": None, "slots": {"key": key, "categories": categories, "place": None}}
+        item = {"title": None, "slots": {"key": key, "categories": type_keys, "place": None}}
         body["programme"].append(_filled_in(item, row_times(event, form), form, title, place))
     return _patch(event, body)
 
 
 def changed_row(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
-    """Raises `Problem`."""
+    """Return the patch that applies the form to an existing row. Raises `Problem`."""
     body = _editable(event)
     item = _filled_in(_item(body, row), times, form, form.text("title"), form.text("place"))
     if item["slots"]["count"] < row.count and event.status != "draft":
@@ -86,7 +86,7 @@ def changed_row(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) ->
 
 
 def without_slots(event: EventOut, row: SlotRowOut, numbers: Collection[int]) -> _Body:
-    """Closes slots that nobody has. A draft loses a whole row, and a category that only this row had."""
+    """Return a patch that closes unbooked slots. A draft drops a fully closed row and its unused add-ons."""
     body = _editable(event)
     item, closed = _item(body, row), {*row.closed, *numbers}
     item["slots"]["closed"] = sorted(closed)
@@ -95,12 +95,12 @@ def without_slots(event: EventOut, row: SlotRowOut, numbers: Collection[int]) ->
         used = {key for other in _rows(body) for key in other["categories"]}
         extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
         unused = (set(row.categories) & extras) - used
-        body["categories"] = [category for category in body["categories"] if category["key"] not in unused]
-        unused -= {pool for category in body["categories"] for pool in category["pools"]}
+        body["categories"] = [type_body for type_body in body["categories"] if type_body["key"] not in unused]
+        unused -= {pool for type_body in body["categories"] for pool in type_body["pools"]}
         body["pools"] = [pool for pool in body["pools"] if pool["key"] not in unused]
-        for category in body["categories"]:
-            if category.get("days") == [] and not used:
-                del category["days"]
+        for type_body in body["categories"]:
+            if type_body.get("days") == [] and not used:
+                del type_body["days"]
     return _patch(event, body)
 
 
@@ -117,8 +117,8 @@ def _item(body: _Body, row: SlotRowOut) -> _Body:
 
 
 def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str]:
-    """The categories of new rows. A new one is added to `body`."""
-    tickets = [category for category in body["categories"] if category["addon_to"] is None]
+    """Return the ticket type keys for new rows, adding an add-on to `body` if necessary."""
+    tickets = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
     if form.text("kind") == ENTRY:
         chosen = [
             key for ticket in ticket_types(event) if form.text(f"for.{ticket.key}") for key in ticket.keys
@@ -130,9 +130,9 @@ def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str
     currency = currency_of(event)
     price = {"amount_minor": valid_number(form.amount("price", currency), "price"), "currency": currency}
     timed = {key for row in _rows(body) for key in row["categories"]}
-    for category in body["categories"]:
-        if category["key"] in timed and category["addon_to"] == [] and category["price"] == price:
-            return [category["key"]]
+    for type_body in body["categories"]:
+        if type_body["key"] in timed and type_body["addon_to"] == [] and type_body["price"] == price:
+            return [type_body["key"]]
     key = unique("slots", {entry["key"] for entry in (*body["categories"], *body["pools"])})
     body["pools"].append({"key": key, "capacity": 0})
     body["categories"].append(
@@ -165,32 +165,38 @@ def _filled_in(item: _Body, times: RowTimes, form: Row, title: str, place: str) 
 
 
 def _patch(event: EventOut, body: _Body) -> _Body:
-    """Only what has changed, with the programme in order and the pools as large as their slots."""
+    """Sort the programme, resize pools to match their slots, and return the changed fields."""
     body["programme"].sort(
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
     before = _editable(event)
     house = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
     for pool in body["pools"]:
-        had, has = _slot_places(before, pool["key"]), _slot_places(body, pool["key"])
-        follows = pool["capacity"] == had or (not had and pool["capacity"] >= house)
-        if has and follows:  # otherwise it is a limit that the organizer has chosen
-            pool["capacity"] = min(has, limits.CAPACITY_MAX)
+        old_capacity, new_capacity = _slot_places(before, pool["key"]), _slot_places(body, pool["key"])
+        tracks_slots = pool["capacity"] == old_capacity or (not old_capacity and pool["capacity"] >= house)
+        if new_capacity and tracks_slots:  # otherwise it is a limit that the organizer has chosen
+            pool["capacity"] = min(new_capacity, limits.CAPACITY_MAX)
     return {name: value for name, value in body.items() if value != before.get(name)}
 
 
 def _slot_places(body: _Body, pool: str) -> int:
-    """The places in the slots of the pool's categories; 0 unless all of these need a slot. A ticket
-    that is valid on no day needs the slot of an add-on."""
+    """Return the total slot capacity of a pool's ticket types; 0 unless all of them need a slot.
+
+    A ticket that is valid on no day needs an add-on's slot.
+    """
     timed = {key for row in _rows(body) for key in row["categories"]}
-    addons = timed & {category["key"] for category in body["categories"] if category["addon_to"] is not None}
-    users = set[str]()
-    for category in body["categories"]:
-        if pool in category["pools"]:
-            users |= (
-                addons if category.get("days") == [] and category["key"] not in timed else {category["key"]}
+    addons = timed & {
+        type_body["key"] for type_body in body["categories"] if type_body["addon_to"] is not None
+    }
+    pool_types = set[str]()
+    for type_body in body["categories"]:
+        if pool in type_body["pools"]:
+            pool_types |= (
+                addons
+                if type_body.get("days") == [] and type_body["key"] not in timed
+                else {type_body["key"]}
             )
-    rows = [row for row in _rows(body) if users.intersection(row["categories"])]
-    if not users <= timed:
+    rows = [row for row in _rows(body) if pool_types.intersection(row["categories"])]
+    if not pool_types <= timed:
         return 0
     return sum(row["count"] * row["capacity"] for row in rows)

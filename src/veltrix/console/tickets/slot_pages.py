@@ -104,16 +104,16 @@ class SlotPages:
 
     @console_form(f"{_ROW}/cancel", "cancelSlots", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        (event, row), only = await _event_and_row(visitor), fields.get("slot", "")
-        slots = _to_cancel(visitor, event, row, only)
-        with on_problem(_cancel_dialog, visitor, event, row, only):
+        (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
+        slots = _to_cancel(visitor, event, row, slot_key)
+        with on_problem(_cancel_dialog, visitor, event, row, slot_key):
             if _has_bookings(event):
                 body = {"slots": [slot.key for slot in slots]}
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
                 numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
                 await _save(visitor, event, without_slots(event, row.settings, numbers), fields)
-        return visitor.go(_path(event, row if only and event.status != "draft" else None), "saved")
+        return visitor.go(_path(event, row if slot_key and event.status != "draft" else None), "saved")
 
 
 def _path(event: EventOut, row: SlotRowView | None = None) -> str:
@@ -128,7 +128,7 @@ def _kind_of(event: EventOut, row: SlotRowView) -> str:
 
 
 def _has_bookings(event: EventOut) -> bool:
-    """Those of a series belong to its dates."""
+    """Whether the event can have bookings: drafts have none, and a series has them on its occurrences."""
     return event.status != "draft" and not event.id.startswith(SERIES)
 
 
@@ -144,10 +144,10 @@ async def _event_and_row(visitor: Visitor) -> tuple[EventOut, SlotRowView]:
     return event, _row_in_path(visitor, await read_slot_rows(visitor, event))
 
 
-def _to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, only: str) -> list[SlotOut]:
-    """One slot, or those of the row that are not over."""
-    if only:
-        return [slot for slot in row.slots if slot.key == only]
+def _to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str) -> list[SlotOut]:
+    """Return the slot with this key or, without a key, the row's slots that are not over."""
+    if slot_key:
+        return [slot for slot in row.slots if slot.key == slot_key]
     now_ms = visitor.fmt.now_ms if _has_bookings(event) else 0
     return [slot for slot in row.slots if now_ms < (parse_instant(slot.end_time) or 0)] or row.slots
 
@@ -189,7 +189,7 @@ def _in_words(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
 async def _moved_people(
     visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
 ) -> int:
-    """How many orders get another time or place. For a series, the result is an upper bound."""
+    """Count the orders whose time or place changes. For a series, the result is an upper bound."""
     keeps_times = times.slots["minutes"] == row.settings.minutes and all(
         parse_instant(slot.start_time) in times.starts_ms for slot in row.slots
     )
@@ -236,9 +236,9 @@ async def _form(
 
 
 async def _cancel_dialog(
-    visitor: Visitor, event: EventOut, row: SlotRowView, only: str, problem: Problem | None = None
+    visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str, problem: Problem | None = None
 ) -> HttpResponse:
-    slots = _to_cancel(visitor, event, row, only)
+    slots = _to_cancel(visitor, event, row, slot_key)
     if not slots:
         raise Problem("not_found")
     bookings = await _bookings(visitor, event, slots)
@@ -248,7 +248,7 @@ async def _cancel_dialog(
         problem,
         event=event,
         row=row,
-        only=only,
+        only=slot_key,
         slots=slots,
         back=_path(event, row),
         booked=len(bookings),

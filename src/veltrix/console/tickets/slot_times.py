@@ -27,7 +27,10 @@ class RowTimes(NamedTuple):
 
 
 def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
-    """`previous_start` is the local time at which an existing row begins. Raises `Problem`."""
+    """Resolve the form's day and times into slot start times. Raises `Problem`.
+
+    `previous_start` is the local start time of the row being edited, if any.
+    """
     begins, until = _clock(form, "time"), _clock(form, "until")
     day = next((day for day in event.days if day.key == form.text("day")), None)
     starts, ends = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))

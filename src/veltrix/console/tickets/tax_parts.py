@@ -7,28 +7,31 @@ from typing import Any
 from veltrix.console.tickets.form_values import Row, worded
 
 
-def with_part(row: Row, category: dict[str, Any]) -> list[dict[str, Any]]:
-    """The parts with the first one as typed. Others, which only the API makes, stay."""
-    parts: list[dict[str, Any]] = category["tax_parts"]
+def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the tax parts with the first taken from the form.
+
+    Further parts, set through the API, are kept.
+    """
+    parts: list[dict[str, Any]] = ticket_type["tax_parts"]
     first, others = parts[:1], parts[1:]
     if not (row.text("part") or row.text("part_price")):
         return others
     before = first[0]["title"] if first else None
     part = {
         "title": worded(before, row.text("part") or "–", row.language),
-        "amount_minor": row.amount("part_price", category["price"]["currency"]),
+        "amount_minor": row.amount("part_price", ticket_type["price"]["currency"]),
         "tax_percent": row.percent("part_tax"),
     }
     return [part, *others]
 
 
 def scaled_parts(last: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
-    """The parts at an earlier price: all are lower alike."""
+    """Scale the tax parts of the last price step proportionally to an earlier price."""
     usual_minor = last["price"]["amount_minor"]
-    numbers = [usual_minor, price_minor, *(each["amount_minor"] for each in last["tax_parts"])]
-    if not usual_minor or not all(isinstance(each, int) for each in numbers):
+    numbers = [usual_minor, price_minor, *(part["amount_minor"] for part in last["tax_parts"])]
+    if not usual_minor or not all(isinstance(number, int) for number in numbers):
         return []
     return [
-        each | {"amount_minor": each["amount_minor"] * price_minor // usual_minor}
-        for each in last["tax_parts"]
+        part | {"amount_minor": part["amount_minor"] * price_minor // usual_minor}
+        for part in last["tax_parts"]
     ]

@@ -31,7 +31,7 @@ class VatPages:
 
     @console_page("GET", "/events/{event}/vat", "vat", Scope.WRITE)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """`from` names the tab to return to; the default is the overview."""
+        """Show the VAT dialog. `from` names the tab to return to, by default the overview."""
         event = await read_event(visitor)
         return await _page(visitor, event, {"percent": percent_text(vat_rate(event), visitor.language)})
 
@@ -43,12 +43,12 @@ class VatPages:
         if needed == "exempt" and not fields.get(needed, "").strip():
             faults = {needed: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
-        categories = categories_with_vat(event, rate)
+        type_bodies = categories_with_vat(event, rate)
         try:
             if details and needed == "exempt":
                 await save_exemption_reason(visitor, details, fields["exempt"])
             path, key = f"/v1/events/{event.id}", fields.get("key", "")
-            await visitor.api.patch(path, {"categories": categories}, key=key, version=event.version)
+            await visitor.api.patch(path, {"categories": type_bodies}, key=key, version=event.version)
         except Problem as problem:
             faults = {needed: next(iter(visitor.faults(problem).values()), "")}
             return await _page(visitor, event, fields, problem, faults)
@@ -56,15 +56,15 @@ class VatPages:
 
 
 def categories_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
-    """The categories of a request. Tickets with a rate of their own keep it, unless no VAT is due at all."""
+    """Return the ticket types with a new VAT rate. Those with a custom rate keep it, unless `rate` is 0."""
     kept = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
-    categories: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
-    for category in categories:
-        if category["key"] not in kept:
-            category["tax_percent"] = rate
+    type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
+    for type_body in type_bodies:
+        if type_body["key"] not in kept:
+            type_body["tax_percent"] = rate
         if not rate:
-            category["tax_parts"] = [part | {"tax_percent": 0} for part in category["tax_parts"]]
-    return categories
+            type_body["tax_parts"] = [part | {"tax_percent": 0} for part in type_body["tax_parts"]]
+    return type_bodies
 
 
 def _back(visitor: Visitor, event: EventOut) -> str:

@@ -1,4 +1,4 @@
-"""What the page Tickets shows: a row for each ticket, extra and code, and the form of the open one."""
+"""View models of the Tickets page: a row for each ticket type, extra and code, and the open row's form."""
 
 from __future__ import annotations
 
@@ -66,13 +66,16 @@ _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "c": {"for": (), "uses": ("uses",), "until": ("until",), "label": ("label",)},
     "b": {"for": (), "until": ("until",)},
 }
-"""What a form shows only once it is used or asked for, with its fields; by the letter of its row."""
+"""The optional inputs and their fields, by row letter. They are hidden until used or requested."""
 
 
 @dataclass(frozen=True, slots=True)
 class RowView:
-    """`name` identifies it in links: `t-regular`. `sold` of `most` are sold or used; 0 is no limit. `link`
-    applies a code."""
+    """A row for a ticket type, extra or code.
+
+    `name` identifies it in links (`t-regular`). `sold` counts sales or uses, and `most` is their limit, or 0
+    for none. `link` is the URL that applies a code.
+    """
 
     name: str
     key: str
@@ -149,19 +152,19 @@ class TicketsView:
         }
 
     def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
-        letter, key, asked = row.prefix[0], row.text("key"), row.text("options").split()
+        letter, key, requested = row.prefix[0], row.text("key"), row.text("options").split()
         chosen = [name for name in self.names if row.text(f"for.{name}")]
         used = {"for"} if len(chosen) > (0 if letter == "x" else 1) else set()
         if any(row.text(f"day.{day}") for day in self.days) or f"{row.prefix}days" in faults:
             used.add("days")
-        has_own_vat = key in self._own_vat or "tax" in asked or f"{row.prefix}tax" in faults
+        has_own_vat = key in self._own_vat or "tax" in requested or f"{row.prefix}tax" in faults
         for option, names in _OPTIONS[letter].items():
             if any(row.text(name) or row.prefix + name in faults for name in names):
                 used.add(option)
         used = used - {"tax"} | ({"tax"} if has_own_vat else set())
-        options = [option for option in _OPTIONS[letter] if option in used or option in asked]
+        options = [option for option in _OPTIONS[letter] if option in used or option in requested]
         steps = {
-            name: name in asked or any(step.text(part) for part in STEP_FIELDS)
+            name: name in requested or any(step.text(part) for part in STEP_FIELDS)
             for step in row.rows("s")
             if (name := step.prefix.removeprefix(row.prefix).rstrip("."))
         }
@@ -306,20 +309,20 @@ class TicketsView:
 
     def _effect(self, code: Code) -> str:
         words, discount, currency = self._words, code.discount, currency_of(self._event)
-        what = self._names_of(code.categories) or words["everything"]
+        targets = self._names_of(code.categories) or words["everything"]
         if discount is None:
             locked = self._closed | {ticket.key for ticket in self._types if ticket.last.hidden}
-            unlocked = what if code.locks else self._names_of(locked & {*code.categories})
+            unlocked = targets if code.locks else self._names_of(locked & {*code.categories})
             return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
         if discount.percent is not None:
-            return str(words["discount"].format(what=what, value=self._percent(discount.percent)))
+            return str(words["discount"].format(what=targets, value=self._percent(discount.percent)))
         if discount.amount_minor is not None:
             return str(
-                words["discount"].format(what=what, value=self._fmt.money(discount.amount_minor, currency))
+                words["discount"].format(what=targets, value=self._fmt.money(discount.amount_minor, currency))
             )
         price = self._fmt.money(discount.price_minor or 0, currency)
         return str(
-            words["fixed_price" if discount.price_minor else "for_free"].format(what=what, value=price)
+            words["fixed_price" if discount.price_minor else "for_free"].format(what=targets, value=price)
         )
 
     def _names_of(self, keys: Collection[str]) -> str:
@@ -329,7 +332,7 @@ class TicketsView:
         return percent_text(percent, self._fmt.language) or "0"
 
     def _is_deleted(self, ticket: SteppedTicketType) -> bool:
-        """Once people could buy it, a deleted ticket stays in the event: hidden, and off sale."""
+        """Whether a ticket type counts as deleted: hidden, off sale and without tickets."""
         last = ticket.last
         removed = last.hidden and last.needs_code and is_over(last.closes_at, self._fmt.now_ms)
         return removed and not any(self._sales.wanted.get(key) for key in ticket.keys)

@@ -1,8 +1,10 @@
-"""The account of a registration: what its seats are charged, and where each cent of each payment is.
+"""A registration's account: the charges for its tickets, and the allocation of each payment to pots.
 
-An account holds only the present state. Each change of it is a row of the journal (`journal.py`). Amounts are
-in minor units of the registration's currency. The `array_like` types cannot get new fields: even a default
-would change the bytes of released rules. Add a field to `Account` instead, which omits defaults.
+An account holds only the current state; each change is a journal row (`journal.py`). Amounts are in minor
+units of the registration's currency, and `seat` fields hold ticket numbers.
+
+The `array_like` types cannot get new fields: even a default would change the bytes of released rules. Add a
+field to `Account` instead, which omits defaults.
 """
 
 from __future__ import annotations
@@ -58,7 +60,7 @@ Rates = tuple[tuple[int, int], ...]
 
 
 class TicketCharge(Struct, frozen=True, array_like=True, gc=False):
-    """What an order is charged for a seat. `pot` is the kind: price, fee or undecided."""
+    """The amount that an order is charged for a ticket. `pot` is the kind: price, fee or undecided."""
 
     seat: int
     order: str
@@ -77,8 +79,8 @@ class LapsedPrice(Struct, frozen=True, array_like=True, gc=False):
 class Funds(Struct, frozen=True, array_like=True, gc=False):
     """A part of one payment, in one pot of one order.
 
-    `seat` is the seat that it pays for or once paid for; 0 for money that never paid for anything, which is
-    therefore no sale. `refund` is the refund that is sending it, or that failed to.
+    `seat` is the ticket that the money pays or once paid for; 0 if it never paid for any, and so is not a
+    sale. `refund` is the id of the refund that is returning the money, or failed to.
     """
 
     payment: str
@@ -132,8 +134,11 @@ class Refund(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Dispute(Struct, frozen=True, array_like=True, gc=False):
-    """The chargeback of a payment. `withdrawn_minor` is what the payer's bank has taken; only the payment's
-    first registration has that. The `parts` are offset against it, and return if it is reversed."""
+    """The chargeback of a payment.
+
+    `withdrawn_minor` is the amount that the payer's bank took back, recorded only on the payment's first
+    registration. `parts` are the funds offset against it, which are restored if it is reversed.
+    """
 
     payment: str
     withdrawn_minor: int = 0
@@ -145,7 +150,7 @@ class Dispute(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Buyer(Struct, frozen=True, array_like=True, gc=False):
-    """Where to find the buyer of another order: they held `registration` with this holder version."""
+    """A reference to the buyer of another order, who held `registration` at this holder version."""
 
     order: str
     registration: str
@@ -153,9 +158,9 @@ class Buyer(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Handover(Struct, frozen=True, array_like=True, gc=False):
-    """The money that goes along with seats to the registration `to`.
+    """The charges and funds that move with tickets to the registration `to`.
 
-    Its seats are numbered from 1, in the order of `prices_minor`. The last of the `buyers` hands them over.
+    The tickets are numbered from 1, in the order of `prices_minor`. The last of `buyers` is the sender.
     """
 
     to: str
@@ -167,12 +172,13 @@ class Handover(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Account(Struct, frozen=True, omit_defaults=True, gc=False):
-    """`order` is the order of the registration's present holder, who is charged for whatever is added.
+    """The current charges, payments and refunds of a registration.
 
-    `buyers` are the previous holders. `rebooked` is set once the seats have moved to another occurrence.
-    `origin` is the registration that has handed its seats over to this one. `lapsed` are the prices that
-    previous holders were charged until a hold expired or the event was cancelled. They are charged again if
-    their seats are reinstated or rebooked. `test_payments` were made with a provider's test key.
+    `order` belongs to the current holder, who is charged for additions; `buyers` are the previous holders.
+    `rebooked` is set once the tickets have moved to another occurrence, and `origin` is the registration from
+    which they came. `lapsed` are prices charged to previous holders until a hold expired or the event was
+    cancelled; they are charged again if the tickets are reinstated or rebooked. `test_payments` were made
+    with a provider's test key.
     """
 
     order: str
@@ -188,16 +194,16 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     test_payments: tuple[str, ...] = ()
 
     def booked(self) -> Account:
-        """The account as books and invoices see it: whatever test money pays for is free."""
-        if not (tests := self.test_payments):
+        """Return the account for books and invoices, without test payments and the charges they cover."""
+        if not (test_ids := self.test_payments):
             return self
 
         def real(parts: tuple[Funds, ...]) -> tuple[Funds, ...]:
-            return tuple(part for part in parts if part.payment not in tests)
+            return tuple(part for part in parts if part.payment not in test_ids)
 
         covered = Counter[tuple[int, str, Pot]]()
         for funds in self.funds:
-            if funds.payment in tests:
+            if funds.payment in test_ids:
                 covered[funds.seat, funds.order, funds.pot] += funds.amount_minor
         return replace(
             self,
@@ -207,11 +213,11 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
                 if (rest_minor := charge.amount_minor - covered[charge.seat, charge.order, charge.pot]) > 0
             ),
             funds=real(self.funds),
-            payments=tuple(payment for payment in self.payments if payment.id not in tests),
+            payments=tuple(payment for payment in self.payments if payment.id not in test_ids),
             refunds=tuple(
                 replace(refund, parts=parts) for refund in self.refunds if (parts := real(refund.parts))
             ),
-            disputes=tuple(dispute for dispute in self.disputes if dispute.payment not in tests),
+            disputes=tuple(dispute for dispute in self.disputes if dispute.payment not in test_ids),
         )
 
     def funds_minor(self, *pots: Pot) -> int:
@@ -225,24 +231,24 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         return self.total_minor() - self.funds_minor(Pot.PRICE, Pot.FEE)
 
     def spendable_minor(self) -> int:
-        """The money that pays for prices and fees, or could. What is owed to previous holders could not."""
-        own = self._own_payments()
+        """Return the money available for prices and fees, excluding what previous holders are owed."""
+        own_payments = self._own_payments()
         return sum(
             funds.amount_minor
             for funds in self.funds
             if funds.pot in (Pot.PRICE, Pot.FEE, Pot.UNASSIGNED)
-            or (funds.pot is not Pot.SENDING and funds.payment in own)
+            or (funds.pot is not Pot.SENDING and funds.payment in own_payments)
         )
 
-    def undecided_of_others(self, seats: Container[int]) -> list[Funds]:
-        """The undecided money that previous holders paid for these seats, or too late for any."""
-        own = self._own_payments()
+    def undecided_of_others(self, ticket_numbers: Container[int]) -> list[Funds]:
+        """Return the undecided funds that previous holders paid for these tickets, or too late for any."""
+        own_payments = self._own_payments()
         return [
             funds
             for funds in self.funds
             if funds.pot is Pot.UNDECIDED
-            and funds.payment not in own
-            and (not funds.seat or funds.seat in seats)
+            and funds.payment not in own_payments
+            and (not funds.seat or funds.seat in ticket_numbers)
         ]
 
     def _own_payments(self) -> set[str]:

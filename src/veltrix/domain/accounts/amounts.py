@@ -9,13 +9,15 @@ _Key = TypeVar("_Key")
 
 
 def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) -> dict[_Key, int]:
-    """The amount in proportion to the weights. All parts but the last are multiples of `coin_minor`."""
-    whole, weight_so_far, minor_so_far = sum(weights.values()), 0, 0
+    """Split an amount in proportion to the weights. All parts but the last are multiples of `coin_minor`."""
+    total_weight, weight_so_far, minor_so_far = sum(weights.values()), 0, 0
     parts: dict[_Key, int] = {}
     for key, weight in weights.items():
         weight_so_far += weight
-        coins = (2 * amount_minor * weight_so_far + whole * coin_minor) // (2 * whole * coin_minor)
-        up_to_minor = amount_minor if weight_so_far == whole else min(amount_minor, coins * coin_minor)
+        coins = (2 * amount_minor * weight_so_far + total_weight * coin_minor) // (
+            2 * total_weight * coin_minor
+        )
+        up_to_minor = amount_minor if weight_so_far == total_weight else min(amount_minor, coins * coin_minor)
         parts[key], minor_so_far = up_to_minor - minor_so_far, up_to_minor
     return parts
 

@@ -1,7 +1,8 @@
-"""The rows of the journal: charges and entries. They never change; a correction is a new row.
+"""Derives the journal's immutable rows, charges and entries, from changes to an account.
 
-A fact has the rows that lead from its registration's previous account to the new one, so all rows of a
-registration add up to its `booked` account. Rows hold ids, amounts and days, but no names or typed text.
+A fact carries the rows that lead from its registration's previous account to the new one, so all rows of a
+registration add up to its `booked` account. A correction is a new row. Rows hold ids, amounts and days, but
+no names or free text. `seat` fields hold ticket numbers.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from veltrix.domain.accounts.amounts import spread
 
 
 class Charge(Struct, frozen=True, array_like=True, gc=False):
-    """A change of what an order is charged for a seat at one VAT rate; a negative amount lowers it.
+    """A change of what an order is charged for a ticket at one VAT rate; a negative amount lowers it.
 
     `pot` is the kind: price, fee or undecided. `day` is the event's local date.
     """
@@ -77,7 +78,7 @@ BEYOND_ACCOUNT: Final = (Pot.OUTSIDE, Pot.TRANSIT, Pot.DISPUTED)
 class Entry(Struct, frozen=True, array_like=True, gc=False):
     """A positive part of one payment moves from one pot of an order into another.
 
-    Money with a seat counts as sold, see `Funds`. `source` is that of the refund, if there is one, else that
+    Money for a ticket counts as sold, see `Funds`. `source` is that of the refund, if there is one, else that
     of the payment. `day` is the local date on which the money moved.
     """
 
@@ -96,7 +97,7 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Totals(NamedTuple):
-    """What rows add up to. Reversals lower `received_minor`, and failed refunds `returned_minor`.
+    """The sums of journal rows. Reversals lower `received_minor`, and failed refunds `returned_minor`.
     `due_minor` and `refund_minor` are the amounts that statements call due and refundable.
     `withdrawn_minor` is chargebacks less their reversals."""
 
@@ -134,7 +135,7 @@ def totals_of(row: Charge | Entry) -> Totals:
 
 
 class _Side(NamedTuple):
-    """One end of an entry. Ends beyond the account have no order, and determine what the entry says."""
+    """The source or target of an entry. External sides have no order, and determine the entry's kind."""
 
     pot: Pot
     seat: int = 0
@@ -168,18 +169,18 @@ def entries_between(before: Account, after: Account, today: str) -> tuple[Entry,
     return (*reversals, *_real_entries(corrected.booked(), after.booked(), today))
 
 
-def _reversals(account: Account, tests: tuple[str, ...], today: str) -> Iterator[Entry]:
-    """Take back what is left of booked payments that turn out to be tests. Their refunds cancel the rest."""
+def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Iterator[Entry]:
+    """Reverse the unrefunded part of booked payments that turned out to be test payments."""
     payments = {payment.id: payment for payment in account.payments}
     outside = _Side(Pot.OUTSIDE, kind=EntryKind.REVERSAL)
     for funds in account.funds:
-        if funds.payment in tests:
+        if funds.payment in test_ids:
             origin = _Side(funds.pot, funds.seat, funds.order)
             yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
     ended = tuple(
         Dispute(dispute.payment, dispute.offset_minor)
         for dispute in account.disputes
-        if dispute.payment in tests
+        if dispute.payment in test_ids
     )
     for payment, sides in _chargebacks(account, replace(account, disputes=ended)):
         for origin, target, amount_minor in _matched(sides):
@@ -200,7 +201,7 @@ def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, .
 
 
 def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter[_Side]]]:
-    """Like `_changes`, for what banks have taken or returned."""
+    """Yield each disputed payment with the change in the amount that the bank has withdrawn."""
     earlier = {dispute.payment: dispute.withdrawn_minor for dispute in before.disputes}
     for dispute in after.disputes:
         taken_minor = dispute.withdrawn_minor - earlier.get(dispute.payment, 0)
@@ -210,7 +211,7 @@ def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter
 
 
 def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
-    """By how much each side of each payment has grown. The changes of a payment add up to zero."""
+    """Return the change of each side, by payment. The changes of a payment add up to zero."""
     changes: dict[str, Counter[_Side]] = {}
     arrived, refunded = Counter[str](), Counter[tuple[str, str]]()
     refunds: dict[str, Refund] = {}
@@ -237,7 +238,7 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
 
 
 def _matched(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
-    """Pairs the sides that lost money with those that gained it, those of the same seat first."""
+    """Pair the sides that lost money with those that gained it, preferring the same ticket."""
     origins = [side for side, change_minor in sides.items() if change_minor < 0]
     targets = [side for side, change_minor in sides.items() if change_minor > 0]
     pairs = [(origin, target) for origin in origins for target in targets]
@@ -251,20 +252,20 @@ def _matched(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
 def _entries(
     payment: ReceivedPayment, origin: _Side, target: _Side, amount_minor: int, today: str
 ) -> Iterator[Entry]:
-    """An entry belongs to one order, so money that changes its order passes through transit."""
+    """Yield the entries for one movement. Money that changes orders needs two, through transit."""
     if origin.order and target.order and origin.order != target.order:
         yield from _entries(payment, origin, _TRANSIT, amount_minor, today)
         yield from _entries(payment, _TRANSIT, target, amount_minor, today)
         return
-    beyond = target if origin.order else origin
-    refund, day = beyond.refund, ""
-    if beyond.kind is EntryKind.PAYMENT:
+    external_side = target if origin.order else origin
+    refund, day = external_side.refund, ""
+    if external_side.kind is EntryKind.PAYMENT:
         day = payment.day
-    elif beyond.kind is EntryKind.REFUND and refund is not None:
+    elif external_side.kind is EntryKind.REFUND and refund is not None:
         day = refund.day
     yield Entry(
         origin.order or target.order or payment.payer,
-        beyond.kind,
+        external_side.kind,
         payment.id,
         payment.payer,
         payment.source if refund is None else refund.source,

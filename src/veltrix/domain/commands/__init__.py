@@ -1,7 +1,8 @@
 """The commands: requests to change something, as data. `veltrix.domain.decider` decides them.
 
-An `Envelope` carries one command with everything else that the decider needs. Personal data is encrypted in
-an `EncryptedPayload`, which the decider never decrypts.
+An `Envelope` carries one command with its context. Personal data is in an `EncryptedPayload` (`box`), which
+the decider never decrypts. Field names are stored: `seat` is a ticket's number, `category` a ticket type,
+`spot` a reserved seat, and `person` the keyed hash of an e-mail address.
 """
 
 from __future__ import annotations
@@ -56,8 +57,10 @@ class CreateEvent:
 
 @dataclass(frozen=True, slots=True)
 class Rescheduling:
-    """Makes orders follow a new time. `revalidates`: used tickets are valid again. An ended event becomes
-    open if it `reopens`, and otherwise closed."""
+    """Options for applying a new event time to existing orders.
+
+    `revalidates` makes used tickets valid again. An ended event becomes open if `reopens`, else closed.
+    """
 
     revalidates: bool
     reopens: bool
@@ -127,7 +130,7 @@ class MoveDay:
 
 @dataclass(frozen=True, slots=True)
 class CancelDay:
-    """Cancel one day of the event. With `refund`, the tickets bought so far are to cost its share less."""
+    """Cancel one day of the event. With `refund`, existing tickets are reduced by that day's share."""
 
     day: str
     refund: bool = False
@@ -151,7 +154,7 @@ class ChosenAddOn:
 
 @dataclass(frozen=True, slots=True)
 class Guest:
-    """An attendee with an own e-mail address: its keyed hash, and their encrypted data."""
+    """An attendee with their own e-mail address: its keyed hash, and their encrypted data."""
 
     person: str
     box: EncryptedPayload
@@ -169,14 +172,14 @@ class Invited:
 
 @dataclass(slots=True)
 class Register:
-    """Register for one seat in each of `categories`: all of them or none.
+    """Register for one ticket of each type in `categories`: all of them or none.
 
-    `addons` are decided one by one. `guests` has an entry for each seat; None is a seat whose attendee has no
-    own address. `prices` has what people chose to pay for each ticket; None is its usual price. `invoice`:
-    they want one. `booking` is set if it is one date of several that are booked together, and `visit` if
-    a card pays for it. `lead_ms`: see `Payment`; since rules version 8. `course`: it is a date of a course
-    that is sold only as a whole; since rules version 9. Fields that are `UNSET` by default were added after
-    the first release, and are not written when unset.
+    `addons` are decided individually. `guests` has an entry per ticket, None if its attendee has no address
+    of their own. `prices` has the price chosen for each ticket, None for the usual one. `invoice` requests an
+    invoice. `booking` is set if several occurrences are booked together, and `visit` if a pass pays. For
+    `lead_ms` (since rules 8), see `Payment`. `course` (since rules 9) marks an occurrence of a course that is
+    sold only as a whole. Fields that default to `UNSET` were added after the first release, and are not
+    written when unset.
     """
 
     person: str
@@ -199,27 +202,27 @@ class Register:
     max_total_minor: int | UnsetType = UNSET
     """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
     arrangement: Arrangement | UnsetType = UNSET
-    """For all its seats. Only organizers make one; since rules 11."""
+    """The payment arrangement for all tickets. Only organizers can set one; since rules 11."""
     invitation: Invited | UnsetType = UNSET
     """The invitation that it accepts; since rules 11."""
     paid: bool | UnsetType = UNSET
-    """With the arrangement to pay later: the organizer has received the total already. Since rules 11."""
+    """Whether the organizer has already received the total of a pay-later order; since rules 11."""
     origin: Origin | UnsetType = UNSET
     """Set if the event's limit on unpaid tickets applies to it; since rules 11."""
     verifiable: bool | UnsetType = UNSET
-    """With an `origin`: mail works, so the contact could confirm the order with its code."""
+    """Whether mail works, so that an order with an `origin` can be confirmed by a mailed code."""
     paid_by: MoneySource | UnsetType = UNSET
-    """With `paid`: how the money arrived; by default by hand."""
+    """The source of the money if `paid` is set; by default `by_hand`."""
     device: str | UnsetType = UNSET
-    """The box office that sells it. It is paid at the door, and never joins the waitlist."""
+    """The selling box office device. Such a sale is paid at the door and never waitlisted."""
     covered_minor: int | UnsetType = UNSET
     """What was paid elsewhere: a part with the arrangement to pay later, and otherwise the total."""
     slots: tuple[str | None, ...] | UnsetType = UNSET
     """The time slot of each ticket, followed by that of each add-on."""
     spots: tuple[str | None, ...] | UnsetType = UNSET
-    """The spot that each ticket wishes for. Wishes count only if the tickets are seated at once."""
+    """The requested seat of each ticket. Requests apply only if the tickets are seated immediately."""
     while_closed: bool | UnsetType = UNSET
-    """An organizer adds it although the sale is closed, as for a buyer whom a restore has lost."""
+    """Lets an organizer register somebody while the sale is closed, such as a buyer lost in a restore."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -264,7 +267,7 @@ class FixRound:
 
 @dataclass(frozen=True, slots=True)
 class ConfirmPublication:
-    """Record the time: the sender has read the list's hash and its round where the public reads them."""
+    """Record that the sender has seen the list's hash and the beacon round on the public proof."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,8 +285,11 @@ class RevealDraw:
 
 @dataclass(frozen=True, slots=True)
 class ConfirmHold:
-    """Turn a hold into a confirmed registration. With `mailbox`, the hash of the one whose mail had the code
-    that the sender has checked, a provisional order gets the usual terms of payment instead."""
+    """Turn a hold into a confirmed registration.
+
+    With `mailbox`, the hash of an address that the sender has verified by a mailed code, a provisional order
+    gets the usual payment terms instead.
+    """
 
     registration: str
     external_ref: str | None = None
@@ -317,11 +323,14 @@ class ExpireHold:
 
 @dataclass(frozen=True, slots=True)
 class Cancel:
-    """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
-    `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10).
-    `declines`: it is a no to its invitation (since rules 11).
-    `suspicious`: it is one of many unpaid orders of a network or mailbox.
-    `unless_confirmed`: it only becomes provisional, and ends unless its contact confirms it by mail."""
+    """Cancel a registration, or only the ticket with the number `seat`.
+
+    `moved`: the person is rebooking to another occurrence.
+    `fee_minor`: this occurrence's share of a course's cancellation fee (since rules 10).
+    `declines`: the person declines their invitation (since rules 11).
+    `suspicious`: the order is one of many unpaid ones from a network or mailbox.
+    `unless_confirmed`: the order only becomes provisional, and ends unless confirmed by mail.
+    """
 
     registration: str
     seat: int | None = None
@@ -336,17 +345,19 @@ class Cancel:
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """Move a seat to another category, at that category's price. `origin` is for a registration that has
-    none because it was free."""
+    """Change a ticket's type, at the new type's price.
+
+    `origin` is supplied for a registration that has none because it was free.
+    """
 
     registration: str
     seat: int
     category: str
     origin: Origin | UnsetType = UNSET
     slot: str | UnsetType = UNSET
-    """The new time slot. Within one category, the price stays."""
+    """The new time slot. The price stays if the ticket type does."""
     together: tuple[int, ...] | UnsetType = UNSET
-    """Further seats that move to the same slot and keep their categories: all of them, or none."""
+    """Further tickets that move to the same slot and keep their types: all of them, or none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -360,11 +371,11 @@ class ChangeSeats:
 
 @dataclass(frozen=True, slots=True)
 class Transfer:
-    """Transfer a registration or one seat to another person. The old link and ticket codes become invalid.
+    """Transfer a registration or one ticket to another person, invalidating the old link and ticket codes.
 
-    `corrects`: it is the same person, whose address was wrong; with `order`, that order's former holder.
-    `follows`: the correction applies in any status, and beyond the limit of tickets for a person (since rules
-    version 9). `friends` is only for rules 10 and earlier: unclaimed tickets whose links stay valid.
+    `corrects` only fixes the same person's address or, with `order`, that of the order's former holder. With
+    `follows` (since rules 9), the correction applies in any status and ignores the per-person limit.
+    `friends` (rules 10 and earlier) are unclaimed tickets whose links stay valid.
     """
 
     registration: str
@@ -393,7 +404,7 @@ class ChangeAnswers:
 
 @dataclass(frozen=True, slots=True)
 class CheckIn:
-    """Check in a seat, or undo it. `holder` is the holder version in the ticket code.
+    """Check in a ticket, or undo it. `holder` is the holder version in the ticket code.
 
     `list_key` is the event's check-in list that the ticket was scanned for, and `device` the device of a
     helper at the door.
@@ -419,11 +430,10 @@ class ErasePerson:
 
 @dataclass(slots=True)
 class RemoveAttendee:
-    """Replace a registration's personal data by less: one attendee is gone whom the contact had named, or the
-    answers are.
+    """Replace a registration's personal data with a version that lacks one attendee, or the answers.
 
-    `person` is the contact. With `seat`, it is the data of that seat's own holder, and with `order` that of
-    a former holder. The old key is destroyed once it is attributed to somebody who is erased.
+    `person` is the contact. With `seat`, the data is that of the ticket's own holder; with `order`, that of a
+    former holder. The old key is destroyed once it is attributed to an erased person.
     """
 
     registration: str
@@ -467,7 +477,7 @@ class Allowance:
 
 @dataclass(frozen=True, slots=True)
 class AddTicket:
-    """Add a ticket of this category to a registration. Its contact needs an `allowance` for that."""
+    """Add a ticket of this type to a registration. Its contact needs an `allowance` for that."""
 
     registration: str
     category: str
@@ -477,7 +487,7 @@ class AddTicket:
 
 @dataclass(frozen=True, slots=True)
 class LeaveOccurrence:
-    """End a registration that `to` replaces. `seats` must be its active seats, in any order."""
+    """End a registration that `to` replaces. `seats` must be its active tickets, in any order."""
 
     registration: str
     person: str
@@ -490,7 +500,7 @@ class JoinOccurrence:
     """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
 
     `confirm`: the hold is confirmed even if it is not paid, as the old registration was. `arranged` has the
-    arrangements of the old seats, if any had one, and `discounts` an entry for each of them.
+    arrangements of the old tickets, if any had one, and `discounts` an entry for each of them.
     """
 
     registration: str
@@ -506,15 +516,17 @@ class JoinOccurrence:
 
 @dataclass(frozen=True, slots=True)
 class EndTestMode:
-    """Delete a registration whose tickets are for practice. Does nothing to others."""
+    """Delete a registration that was made in test mode. Other registrations are unaffected."""
 
     registration: str
 
 
 @dataclass(frozen=True, slots=True)
 class UsePass:
-    """Use one visit of a registration's cards for a date, which is the event `date` and begins at
-    `starts_ms`. `visit` names it. Does nothing if that is known."""
+    """Use one visit of a registration's passes for the occurrence `date`, which starts at `starts_ms`.
+
+    `visit` identifies the visit, which makes the command idempotent.
+    """
 
     registration: str
     visit: str
@@ -524,7 +536,7 @@ class UsePass:
 
 @dataclass(frozen=True, slots=True)
 class ReturnVisit:
-    """Give a visit back to a card, because nobody has a place for it. Does nothing if that is known."""
+    """Credit a visit back to a pass because no ticket uses it. The command is idempotent."""
 
     registration: str
     visit: str
@@ -532,8 +544,10 @@ class ReturnVisit:
 
 @dataclass(frozen=True, slots=True)
 class CorrectPass:
-    """Set how many visits the organizer has added to a registration's cards, or taken away, and until when
-    they are valid; without `until_ms`, as long as was promised."""
+    """Set the number of visits added to (or removed from) a registration's passes, and their expiry.
+
+    Without `until_ms`, the original expiry applies.
+    """
 
     registration: str
     more: int
@@ -542,8 +556,10 @@ class CorrectPass:
 
 @dataclass(frozen=True, slots=True)
 class Withdraw:
-    """Withdraw from the contract about a card, as the law allows for some days. What was not used is paid
-    back. `admitted`, since rules version 8, are visits that were checked in before their dates begin."""
+    """Withdraw from the purchase of a pass within the statutory period, refunding the unused part.
+
+    `admitted` (since rules 8) lists visits that were checked in before their occurrences began.
+    """
 
     registration: str
     admitted: tuple[str, ...] | UnsetType = UNSET
@@ -563,7 +579,7 @@ class AdoptRules:
 
 @dataclass(frozen=True, slots=True)
 class CorrectTime:
-    """Set log time by three clocks, because it followed a wrong one: `ledger_ms` is the ledger's clock."""
+    """Reset a wrong log time to the median of the log's, the sender's and the ledger's clock."""
 
     ledger_ms: int
 
@@ -582,7 +598,7 @@ class CorrectHold:
 
 @dataclass(frozen=True, slots=True)
 class MarkRestored:
-    """Give the event's later invoices the range of the restore at `restored_ms`, and skip seat numbers."""
+    """Give the event's later invoices the range of the restore at `restored_ms`, and skip ticket numbers."""
 
     restored_ms: int
     skip_seats: int = 0
@@ -673,8 +689,8 @@ class Envelope:
     service that accepted the request; log time limits its effect. `fingerprint` is the keyed hash of the
     request body: the same id with another fingerprint is a different request with a reused idempotency key.
     `holder` is the holder version in the registrant's link. `version` is the registration's version that the
-    request was based on. `seat` is set if the link is that of a single ticket: it gives access to this seat
-    and its add-ons, and `holder` is then the seat's.
+    request was based on. `seat` is set if the link is that of a single ticket: it gives access to this ticket
+    and its add-ons, and `holder` is then the ticket's.
     """
 
     id: str

@@ -1,4 +1,8 @@
-"""The commands for payments, refunds and invoices."""
+"""The commands for payments, refunds and invoices.
+
+Field names are stored: `seat` is a ticket's number, `practice` marks test mode, and `announced` means that
+another mail informs the contact.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +20,16 @@ from veltrix.domain.orders.registration import (
 
 @dataclass(frozen=True, slots=True)
 class RecordPayment:
-    """Record money that arrived.
+    """Record a received payment.
 
-    `person` is the registration's contact, because a late payment may seat them again. `reference` is the
-    bank's or the provider's. `accept_less`: what is still unpaid then is waived. `question` is the one that
-    this payment answers, see `QuestionPayment`. `practice`: no money moved. `moved`: one mail about several
-    occurrences announces it. `day` is the local date on which it moved, if that was earlier. `payment` is the
-    id that the shares of one payment for several occurrences have in common. `payer` names their order.
+    `person` is the contact, needed because a late payment may reinstate their tickets. `reference` is the
+    bank's or provider's. `accept_less` waives the unpaid rest. `question` is the unmatched payment that this
+    resolves (see `QuestionPayment`). `moved` means that one mail announces the payment for several
+    occurrences, whose shares have the common id `payment`. `payer` is the payer's order id. `day` is the
+    local date of the payment, if earlier than today.
 
     Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` are for rules 10 and earlier. Only
-    the bridge writes and reads them.
+    the bridge to those rules writes and reads them.
     """
 
     registration: str
@@ -51,8 +55,10 @@ class RecordPayment:
 
 @dataclass(frozen=True, slots=True)
 class ReversePayment:
-    """Take back money that was recorded by mistake, of the `payment` with this id only if one is named. With
-    `accept_less`, it is not due again. `announced`: another mail tells the contact."""
+    """Reverse money that was recorded by mistake, only from `payment` if that is given.
+
+    With `accept_less`, the amount does not become due again.
+    """
 
     registration: str
     person: str
@@ -67,11 +73,11 @@ class ReversePayment:
 
 @dataclass(frozen=True, slots=True)
 class RecordRefund:
-    """Record a refund that the organizer has made, of these `payments` only if any are named.
+    """Record a refund that the organizer has made, only from `payments` if any are given.
 
-    A payment with the same `reference` is refunded first. With `accept_less`, seats that stay valid cost that
-    much less. `day` is the local date on which it moved, if that was earlier. `after_restore`: it is recorded
-    for the second time, so nobody is notified. Of the prices, that of `seat` is refunded first.
+    A payment with the same `reference` is refunded first, as is the price of the ticket `seat`. With
+    `accept_less`, the remaining tickets' prices drop by the amount. `day` is the local date of the refund, if
+    earlier than today. `after_restore` suppresses the notice, because the refund is being recorded again.
     """
 
     registration: str
@@ -86,7 +92,7 @@ class RecordRefund:
     after_restore: bool | UnsetType = UNSET
     seat: int | UnsetType = UNSET
     only_seats: tuple[int, ...] | UnsetType = UNSET
-    """Only money that was paid for these seats is refunded."""
+    """Only money that was paid for these tickets is refunded."""
     device: str | UnsetType = UNSET
 
 
@@ -95,7 +101,7 @@ class BeginRefund:
     """Set money of these `payments` aside, before a provider or a bank is told to send it.
 
     `refund` is the sender's id for it. An online refund has the payment's id as its `reference`. Without
-    `owed_only`, it may take money that pays for seats, like `RecordRefund`. `external`: it was made in the
+    `owed_only`, it may take money that pays for tickets, like `RecordRefund`. `external`: it was made in the
     provider's dashboard, and lowers the prices that its money paid.
     """
 
@@ -116,7 +122,7 @@ class BeginRefund:
 
 @dataclass(frozen=True, slots=True)
 class EndRefund:
-    """Record what became of a refund. It repeats amount, source and reference, which old rules need."""
+    """Record a refund's outcome. Amount, source and reference are repeated because old rules need them."""
 
     registration: str
     person: str
@@ -153,8 +159,10 @@ class SettleAccount:
 
 @dataclass(frozen=True, slots=True)
 class QuestionPayment:
-    """Note that a payment which may be for this registration waits for the organizer's decision, or with
-    `answered` no longer does. Meanwhile its places stay held."""
+    """Keep a registration held while an unmatched payment that may belong to it awaits a decision.
+
+    `answered` ends the wait.
+    """
 
     registration: str
     question: str
@@ -163,9 +171,10 @@ class QuestionPayment:
 
 @dataclass(frozen=True, slots=True)
 class OpenPayment:
-    """Begin to pay what a registration owes online. `payment` is the id of this try. Until it is closed or
-    paid, the places stay held. `practice`: no money will move. `booking`: it also pays for the other dates of
-    this booking. `longer`: it was begun before, and people need more time."""
+    """Start the online payment attempt `payment`. The tickets stay held until it is paid or closed.
+
+    With `booking`, it also covers that booking's other occurrences. `longer` extends an open attempt.
+    """
 
     registration: str
     payment: str
@@ -184,12 +193,15 @@ class ClosePayment:
 
 @dataclass(frozen=True, slots=True)
 class ReturnMoney:
-    """Decide that everything goes back that was paid for places which a registration no longer has; of a
-    cancelled event, for all its places. With `percent`, that part of the price of the places that it has:
-    they stay valid and cost less, unless the event is cancelled. With `keep`, nothing more goes back of
-    places that it no longer has. `told`: one mail about several dates says it (since rules version 10).
-    With `from_day`, a cancelled event is refunded from that day on. `elsewhere` only notes that the organizer
-    has refunded what was paid elsewhere. `unused` refunds a cancelled event except for used tickets."""
+    """Decide to refund the tickets that a registration no longer has, or all if the event is cancelled.
+
+    `percent`: refund this share of the current tickets, which stay valid unless the event is cancelled.
+    `keep`: refund nothing more for the tickets that the registration no longer has.
+    `told`: one mail about several occurrences announces the decision (since rules 10).
+    `from_day`: refund a cancelled event from that day on.
+    `elsewhere`: only note that the organizer has refunded what was paid elsewhere.
+    `unused`: refund a cancelled event except for used tickets.
+    """
 
     registration: str
     percent: int | UnsetType = UNSET
@@ -207,7 +219,7 @@ class IssueInvoice:
     `box` has seller, buyer and names, encrypted under a key that erasing the person does not destroy.
     `language` is that of the invoice's titles. `others` are the lines of the order's other registrations,
     `others_paid_minor` is what was paid for them, and `others_due_ms` until when they are held. `elsewhere`
-    are seats that took their part of the invoice along, when they were transferred under rules 10 or earlier.
+    are tickets that took their part of the invoice along in a transfer under rules 10 or earlier.
     """
 
     registration: str

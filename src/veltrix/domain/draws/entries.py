@@ -21,16 +21,17 @@ class Turn(NamedTuple):
 
 
 class Entries:
-    """Everything here follows from the entries' latest versions, so the ledger can load it at any step.
+    """An index of a draw's entries that determines whose turn is next.
 
-    Only the first `next_turn` takes time that grows with their number.
+    It derives entirely from the entries' latest versions, so it can be reloaded at any step. Only the first
+    `next_turn` takes time that grows with the number of entries.
     """
 
     __slots__ = ("_late", "_turn", "_turns", "_won", "listed", "mailboxes", "undecided")
 
     def __init__(self) -> None:
         self.mailboxes: set[str] = set()
-        """Those of the listed entries."""
+        """The mailbox hashes of the listed entries."""
         self.undecided: set[str] = set()
         self.listed: dict[str, Entry] = {}
         self._won = Counter[str]()
@@ -38,21 +39,21 @@ class Entries:
         self._turns: Iterator[Turn] | None = None
         self._turn: Turn | None = None
 
-    def put(self, identity: str, entry: Entry, *, is_undecided: bool) -> None:
+    def put(self, registration_id: str, entry: Entry, *, is_undecided: bool) -> None:
         """Add a registration's entry, or its next version."""
-        if (before := self.listed.pop(identity, None)) is not None:
+        if (before := self.listed.pop(registration_id, None)) is not None:
             self.mailboxes.discard(before.mailbox)
         if entry.listed:
-            self.listed[identity] = entry
+            self.listed[registration_id] = entry
             self.mailboxes.add(entry.mailbox)
         if entry.outcome is protocol.EntryOutcome.WON and not (before and before.outcome):
             self._won.update(dict(entry.need or ()))
         if not is_undecided:
-            self.undecided.discard(identity)
-        elif identity not in self.undecided:
-            self.undecided.add(identity)
+            self.undecided.discard(registration_id)
+        elif registration_id not in self.undecided:
+            self.undecided.add(registration_id)
             if not entry.listed:
-                heappush(self._late, (entry.arrival, identity))
+                heappush(self._late, (entry.arrival, registration_id))
 
     def fits(self, need: Need, pools: Sequence[DrawnPool]) -> bool:
         """Whether the winners so far have left enough of the seats that were fixed at closing."""
@@ -74,7 +75,7 @@ class Entries:
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"
-        owners = {protocol.entry_id(identity): identity for identity in self.listed}
+        owners = {protocol.entry_id(registration_id): registration_id for registration_id in self.listed}
         order = protocol.drawn_order(protocol.seed(draw.secret, draw.list_hash, draw.signature), owners)
         arrivals = sorted(entry.arrival for entry in self.listed.values())
         return map(Turn, [owners[entry] for entry in order], arrivals, range(1, len(order) + 1))

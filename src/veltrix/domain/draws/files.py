@@ -11,7 +11,7 @@ from veltrix.domain.draws.protocol import Seats, entry_id, list_file, list_hash,
 
 
 def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType) -> list[str]:
-    """A draw of version 1 has no `pools`, and its list has only ids."""
+    """Return the header lines of the entry list. Version 1 of the protocol has no pools and no header."""
     if not pools:
         return []
     return [
@@ -27,13 +27,19 @@ def request_of(entry: Entry, pools: Sequence[DrawnPool]) -> Seats:
 
 
 def list_lines(listed: Mapping[str, Entry], pools: Sequence[DrawnPool]) -> Iterator[str]:
-    """`listed` has the entries by their registrations' ids."""
-    for identity, entry in listed.items():
-        yield seats_line(entry_id(identity), request_of(entry, pools)) if pools else entry_id(identity)
+    """Yield a line for each entry in `listed`, which is keyed by registration id."""
+    for registration_id, entry in listed.items():
+        yield (
+            seats_line(entry_id(registration_id), request_of(entry, pools))
+            if pools
+            else entry_id(registration_id)
+        )
 
 
 def result_lines(listed: Mapping[str, Entry]) -> Iterator[str]:
-    return (f"{entry_id(identity)} {entry.published_outcome}" for identity, entry in listed.items())
+    return (
+        f"{entry_id(registration_id)} {entry.published_outcome}" for registration_id, entry in listed.items()
+    )
 
 
 def hash_of_list(

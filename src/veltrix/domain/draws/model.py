@@ -1,4 +1,7 @@
-"""A draw's terms and progress, and an entry in it. Hashes, secrets and signatures are in lower-case hex."""
+"""The terms, progress and entries of a draw (ticket lottery).
+
+Hashes, secrets and signatures are lower-case hex.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +26,11 @@ from veltrix.domain.waitlist import Need
 
 @dataclass(frozen=True, slots=True)
 class Draw:
-    """Visitors enter until `closes_ms`, and are then decided in a drawn order. Winners have `payment_days` to
-    pay. `commitment` is the hash of the secret, and of whether the public `beacon` is used."""
+    """The terms of a draw: visitors enter until `closes_ms`, and are then decided in random order.
+
+    Winners have `payment_days` to pay. `commitment` is the hash of the secret and of whether the public
+    randomness `beacon` is used.
+    """
 
     closes_ms: int
     beacon: bool = True
@@ -33,7 +39,7 @@ class Draw:
     proves_winners: bool | UnsetType = UNSET
     """Whether it follows at least version 2 of the protocol. The decider sets this when the draw is added."""
     publishes_removals: bool | UnsetType = UNSET
-    """Likewise for version 3."""
+    """Whether the draw follows at least version 3 of the protocol."""
 
     @property
     def protocol(self) -> str:
@@ -64,7 +70,7 @@ class DrawnPool:
 
 @dataclass(frozen=True, slots=True)
 class DrawProgress:
-    """A draw since its list of so many `entries` was fixed. Times are log time.
+    """The state of a draw after its list was fixed; `entries` is its length. Times are log time.
 
     `round` and `signature` are the beacon's. `last_seated_place` is known at the end: the last place that got
     seats at once, or None if none did.
@@ -119,21 +125,19 @@ class DrawProgress:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A registration's part in a draw. `mailbox` is the hash of the one that confirmed it, if one did.
-    In version 1 of the protocol, correcting the address on the open list replaces it.
+    """A registration's entry in a draw.
 
-    `arrival` is the arrival number of the command by which it entered, and never changes. The draw deals
-    these numbers out anew: place k gets the k-th smallest of the list as `Registration.arrival`. They are the
-    numbers of confirmations, so no two registrations ever have the same, even halfway through.
+    `mailbox` is the hash of the mailbox that confirmed the entry, if any. In version 1 of the protocol,
+    correcting the address before closing replaces it. `refusal` is why a confirmation was refused, ending the
+    entry. An entry withdrawn after closing stays `listed`, but gets no `place`.
 
-    One that is withdrawn after closing stays `listed`, and gets no `place`. `refusal` is why its
-    confirmation was refused, which ended it.
+    `arrival` is the arrival number of the confirming command, and never changes. The draw redistributes these
+    numbers: place k gets the k-th smallest as `Registration.arrival`. Because they belong to confirmations,
+    no two registrations ever share one, even halfway through the draw.
 
-    In version 2, a listed entry has the `need` of its tickets and later an `outcome`. Both are published, and
-    stay as they are whatever happens to the registration afterwards.
-
-    In version 3, `removal` is what happened to the entry on the open list. One that `withdrew_late`, after
-    closing, still takes its turn, and is cancelled then.
+    In version 2, a listed entry has the seats that it needs (`need`) and later an `outcome`. Both are
+    published and never change. In version 3, `removal` records how the entry left the open list. An entry
+    that `withdrew_late`, after closing, still takes its turn and is then cancelled.
     """
 
     mailbox: str

@@ -74,13 +74,13 @@ QUICKNET: Final = Chain(
 
 
 def commitment(secret: str, chain_hash: str | None) -> str:
-    """What is published before the first entry. It also fixes whether a beacon is used."""
+    """Return the commitment published before the first entry. It also fixes whether a beacon is used."""
     chain = _ZERO if chain_hash is None else _bytes_of(chain_hash)
     return _tagged_hash("secret", _bytes_of(secret) + chain)
 
 
 def entry_id(registration_id: str) -> str:
-    """Stands for a registration on the public list, without revealing when it was made."""
+    """Return a registration's id on the public list, which does not reveal when it was made."""
     return _tagged_hash("entry", registration_id.encode("ascii"))
 
 
@@ -115,7 +115,7 @@ def round_after(closed_ms: int) -> int:
 
 
 def deciding_round(fixed_ms: int, latest_round: int) -> int:
-    """At least 30 s ahead both by our clock and by a relay, whose next round may be about to appear."""
+    """Return the first round at least 30 s after both `fixed_ms` and the relay's next round."""
     return round_after(max(fixed_ms, round_time_ms(latest_round + 1)))
 
 
@@ -129,7 +129,7 @@ def round_time_ms(round_number: int) -> int:
 
 
 def seed(secret: str, list_hash: str, signature: str | None) -> str:
-    """`signature` is the beacon's for the deciding round, or None for a draw without it."""
+    """Return the draw's seed. `signature` is that of the deciding round, or None without a beacon."""
     randomness = _ZERO if signature is None else sha256(bytes.fromhex(signature)).digest()
     return _tagged_hash("seed", _bytes_of(secret) + _bytes_of(list_hash) + randomness)
 
@@ -141,10 +141,13 @@ def drawn_order(seed: str, entry_ids: Iterable[str]) -> list[str]:
 
 
 def winners(order: Iterable[str], seats: Seats, requests: Mapping[str, Seats]) -> set[str]:
-    """Each entry in turn wins if every pool has enough seats left. `order` has no skipped entries."""
+    """Return the winners: in order, each entry for which every pool has enough seats left.
+
+    `order` must not contain skipped entries.
+    """
     won = set()
     for entry in order:
-        left = tuple(free - asked for free, asked in zip(seats, requests[entry], strict=True))
+        left = tuple(free - requested for free, requested in zip(seats, requests[entry], strict=True))
         if min(left) >= 0:
             seats = left
             won.add(entry)
@@ -156,7 +159,7 @@ def _tagged_hash(tag: str, content: bytes) -> str:
 
 
 def _bytes_of(value: str) -> bytes:
-    """Parts are joined without separators, which is unambiguous only if all have the same length."""
+    """Decode exactly 32 bytes of hex. Hash inputs have no separators, so their length must be fixed."""
     decoded = bytes.fromhex(value)
     if len(decoded) != 32:
         raise ValueError(f"expected 32 bytes in hex, got {len(decoded)}")

@@ -1,4 +1,4 @@
-"""The numbers that an event stores beside the uses of its access codes."""
+"""An event's counters, stored in the same mapping as the use counts of its access codes."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Counters:
     restored_ms = _Number("restored_ms")
     """The time of the last restore, which names the range of invoice numbers."""
     seats_skipped = _Number("seats_skipped")
-    """How many seat numbers restores have skipped."""
+    """How many ticket numbers restores have skipped."""
     unpaid_tickets = _Number("unpaid_tickets")
     """How many tickets `EventState.unpaid` has once it is loaded."""
     held_mailboxes = _Number("held_mailboxes")
@@ -72,7 +72,7 @@ class Counters:
 
     @property
     def holder_floors(self) -> list[int]:
-        """Where holder versions continued after each restore."""
+        """The lowest new holder version after each restore."""
         floors: list[int] = []
         while floor := self.stored.get(f"holder_floor/{len(floors)}"):
             floors.append(floor)

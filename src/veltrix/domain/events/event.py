@@ -1,6 +1,7 @@
-"""An event: texts, dates, capacities, ticket categories, registration windows and rules.
+"""The event model: texts, dates, capacities, ticket types, registration windows and rules.
 
-`EventSpec` is what the organizer sets. `event_validation.py` checks it.
+`EventSpec` holds the organizer's settings, and `validation.py` checks them. The stored field `categories`
+holds ticket types or their keys, and `card` the terms of a pass.
 """
 
 from __future__ import annotations
@@ -103,8 +104,10 @@ class TaxPart:
 
 @dataclass(frozen=True, slots=True)
 class PassTerms:
-    """Makes a ticket a card: so many visits to dates of the event's series, chosen later, and within `months`
-    after it was bought. Each takes a ticket of the category `ticket` at its date."""
+    """The terms of a pass: `visits` to occurrences of the series within `months` of purchase.
+
+    Each visit takes a ticket of the type `ticket` at its occurrence.
+    """
 
     visits: int
     months: int
@@ -113,15 +116,16 @@ class PassTerms:
 
 @dataclass(frozen=True, slots=True)
 class TicketType:
-    """A ticket category: its price in minor units of an ISO 4217 currency, and the pools that it uses.
+    """A ticket type: its price in minor units of an ISO 4217 currency, and the pools that it uses.
 
-    `addon_to` makes it an add-on, chosen with a ticket of one of these categories, or of any if it is empty.
-    An attendee can have only one add-on of a `group`. A `hidden` category is shown to people with a code for
-    it. `after`: it is offered once that category is sold out or over, such as the next price. `tax_bp` is the
-    tax rate contained in the price, in hundredths of a percent. With `minimum_minor`, people choose what they
-    pay, from that amount on; `price_minor` is then the usual price. `needs_code`: only people with a code for
-    it can have it. `tax_parts` have other tax rates than the rest of the price. With `worth_minor`, what
-    somebody pays beyond it is a donation. `card`: it is not for a visit, but for several at other events.
+    `addon_to` makes it an add-on for these ticket types, or for all if empty. An attendee can have only one
+    add-on per `group`. A `hidden` type is shown only to people with a code for it, and `needs_code` restricts
+    buying to them. `after` names the previous price step, which must be sold out or over first. `card` makes
+    it a pass.
+
+    `tax_bp` is the included tax rate in hundredths of a percent; `tax_parts` have other rates. With
+    `minimum_minor`, buyers choose their price, and `price_minor` is the usual one. Any amount above
+    `worth_minor` is a donation.
     """
 
     key: str
@@ -148,7 +152,7 @@ class TicketType:
     withdrawn: bool = field(default=False, metadata=ADDED_LATER)
     """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
     admits: int = field(default=1, metadata=ADDED_LATER)
-    """People per ticket: several for a group (`orders/groups.py`), none for a donation, which has no pools."""
+    """People per ticket: several for a group (`orders/groups.py`), 0 for a donation, which has no pools."""
 
     @property
     def seat_count(self) -> int:
@@ -166,7 +170,7 @@ class TicketType:
         return sorted({self.tax_bp, *(part.rate_bp for part in self.tax_parts)} - {0}, reverse=True)
 
     def adds_to(self, ticket: str) -> bool:
-        """Whether it is an add-on that can be chosen with tickets of this category."""
+        """Whether this is an add-on that can be chosen with the given ticket type."""
         return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
 
 
@@ -229,19 +233,20 @@ class AccessCode:
     encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
 
     def opens(self, categories: Iterable[str]) -> bool:
-        """Whether it is valid for all of these categories. A code without categories is valid for all."""
+        """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
         return not self.categories or set(categories) <= set(self.categories)
 
     def unlocks(self, categories: Iterable[str]) -> bool:
-        """Whether people with it may have all of these categories, which others lock. A code that only lowers
-        all prices unlocks none."""
+        """Whether the code unlocks all these ticket types. A general discount code unlocks none."""
         return self.opens(categories) and (self.locks or bool(self.categories))
 
 
 @dataclass(frozen=True, slots=True)
 class CodeBatch:
-    """`count` codes for one seat each. They are computed from the event's key and their numbers, so they are
-    not stored. `effect` is what each of them does; its `hash` is empty and its `uses` 1."""
+    """A batch of `count` single-ticket codes, derived from the event's key rather than stored.
+
+    `effect` describes each code; its `hash` is empty and its `uses` is 1.
+    """
 
     batch: str
     count: int
@@ -250,10 +255,10 @@ class CodeBatch:
 
 @dataclass(frozen=True, slots=True)
 class CheckInList:
-    """A place where tickets are checked in on their own, such as a day, a room or a workshop.
+    """A separate check-in point, such as a day, a room or a workshop.
 
-    It admits tickets of these categories, and tickets with an add-on of them; all tickets if there are none.
-    Each is admitted `times` times (0 is any number) within `window`.
+    It admits tickets whose type or add-on is in `categories`, or all tickets if that is empty. Each ticket is
+    admitted `times` times (0 is unlimited) within `window`.
     """
 
     key: str
@@ -263,17 +268,17 @@ class CheckInList:
     window: Window | None = None
 
     def admits(self, categories: Iterable[str]) -> bool:
-        """Whether it admits a ticket that has a place in these categories."""
+        """Whether the list admits a ticket with these ticket type and add-on keys."""
         return not self.categories or not set(self.categories).isdisjoint(categories)
 
 
 @dataclass(frozen=True, slots=True)
 class DayRefund:
-    """Whoever had bought a cancelled day by `before_ms` (log time) pays its share less."""
+    """A refund of a cancelled day's share of the price, for tickets bought by `before_ms` (log time)."""
 
     before_ms: int
     follows_slots: bool = field(default=False, metadata=ADDED_LATER)
-    """A ticket with an entry time on another day has not bought this one."""
+    """Whether tickets with an entry time on another day are excluded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,8 +301,7 @@ class Day:
 
 
 class Told(StrEnum):
-    """What a series tells people of a date itself, together for all its dates: its last change, or that it is
-    cancelled."""
+    """News that a series announces once for all its occurrences: the last change, or a cancellation."""
 
     CHANGE = "change"
     CANCELLATION = "cancellation"
@@ -307,9 +311,10 @@ class Told(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OfSeries:
-    """The series that an event is a date of. Of what it has `told`, notification tells nobody again.
+    """An occurrence's link to its series.
 
-    `moved_from` is the local time when it began before somebody last moved this date alone.
+    `told` is what the series has already announced, so that it is not notified again. `moved_from` is the
+    local start before this occurrence was last moved on its own.
     """
 
     id: str
@@ -319,18 +324,17 @@ class OfSeries:
 
 @dataclass(frozen=True, slots=True)
 class EventSpec:
-    """Everything that the organizer sets. Local times are ISO 8601 without offset, in `time_zone`.
+    """All settings of an event. Local times are ISO 8601 without offset, in `time_zone`.
 
-    `reminders` are hours before the start; None is the default, one day before. `codes_by_category`: a code
-    for some categories locks only those. In events whose codes are from the first release, any code locks the
-    whole event. `passing_on` and `returning`: whether attendees may give tickets to others, and give them
-    back. Without `check_in_lists`, each ticket is checked in once for the whole event. Answers are deleted
-    `answers_kept_days` after the end; None is never. `archived` events are apart in the organizer's list.
-    With `returning_until`, attendees can give tickets back up to so many hours before the start. Without
-    `refund_steps`, the organizer decides what comes back. `languages` are those of its pages and mails;
-    without any, all that there are. With `attendee_names`, the form
-    asks who comes with each ticket. `metadata` are the organizer's own data: keys with their texts.
-    With `days`, it begins with the first that is not cancelled, and ends with the last.
+    `reminders` are hours before the start; None means one day before. With `codes_by_category`, a code locks
+    only its ticket types; otherwise, as in the first release, any code locks the whole event. `passing_on`
+    allows ticket transfers. `returning` allows attendees to cancel, until `returning_until` hours before the
+    start. Without `refund_steps`, the organizer decides on refunds.
+
+    Without `check_in_lists`, each ticket is checked in once. Answers are deleted `answers_kept_days` after
+    the end, or never if None. `archived` events are listed separately. Empty `languages` means all.
+    `attendee_names` asks for a name per ticket. `metadata` holds the organizer's own key-value pairs. An
+    event with `days` lasts from the first to the last day that is not cancelled.
     """
 
     slug: str
@@ -371,7 +375,7 @@ class EventSpec:
     attendee_names: bool = setting(False, since=1)
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
     needs_approval: bool = setting(False, since=11)
-    """People apply for every ticket, whatever its category says."""
+    """People apply for every ticket, regardless of its type's setting."""
     approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
@@ -393,7 +397,7 @@ class EventSpec:
     hall: str | None = field(default=None, metadata=ADDED_LATER)
     """The text of its seating plan (`seats/hall.py`)."""
     choose_spots: bool = setting(False, since=12)
-    """Buyers may choose and change their spots."""
+    """Buyers may choose and change their seats."""
 
     @property
     def limits_people(self) -> bool:
@@ -406,12 +410,12 @@ class EventSpec:
 
     @property
     def sells_cards(self) -> bool:
-        """Whether it is the event that sells the cards of a series."""
-        return any(each.card is not None for each in self.categories)
+        """Whether this is the event that sells the passes of a series."""
+        return any(ticket_type.card is not None for ticket_type in self.categories)
 
     @property
     def is_date(self) -> bool:
-        """Whether it is a date of a series. The event that sells its cards is none."""
+        """Whether this is an occurrence of a series, rather than the event that sells its passes."""
         return self.series is not None and not self.sells_cards
 
     @property
@@ -420,11 +424,14 @@ class EventSpec:
 
     @property
     def timed_categories(self) -> set[str]:
-        """The categories whose new seats need a slot."""
+        """The keys of the ticket types that require a time slot."""
         return {key for row in self.slot_rows for key in row.categories}
 
     def is_addon_row(self, row: SlotRow) -> bool:
-        return any(each and each.addon_to is not None for each in map(self.category, row.categories))
+        return any(
+            ticket_type and ticket_type.addon_to is not None
+            for ticket_type in map(self.category, row.categories)
+        )
 
     @property
     def has_day_tickets(self) -> bool:
@@ -443,7 +450,7 @@ class EventSpec:
         return self.needs_approval or any(ticket_type.needs_approval for ticket_type in self.categories)
 
     def needs_approval_for(self, tickets: Collection[str]) -> bool:
-        """Whether people must apply for a party with tickets of these categories."""
+        """Whether an order with these ticket types needs approval."""
         for ticket_type in self.categories:
             if ticket_type.needs_approval and ticket_type.key in tickets:
                 return True
@@ -457,14 +464,14 @@ class EventSpec:
         return next((code for code in self.access_codes if code.hash == hashed), None)
 
     def category(self, key: str) -> TicketType | None:
-        """The category with that key, if there is one."""
+        """Return the ticket type with this key, if any."""
         for ticket_type in self.categories:
             if ticket_type.key == key:
                 return ticket_type
         return None
 
     def is_donation(self, key: str) -> bool:
-        """Whether the category with that key admits nobody."""
+        """Whether the ticket type with this key admits nobody."""
         ticket_type = self.category(key)
         return ticket_type is not None and not ticket_type.admits
 
@@ -476,7 +483,7 @@ class EventSpec:
         """The list of each day that takes place, then the organizer's others, then one for each row of
         add-on slots.
 
-        An organizer's list with a day's key gives that day's list its title, categories and times.
+        An organizer's list with a day's key gives that day's list its title, ticket types and times.
         """
         rows = tuple(
             CheckInList(item.slots.key, item.title, item.slots.categories)
@@ -504,7 +511,7 @@ class EventSpec:
         return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
 
     def day_admits(self, key: str, categories: Collection[str]) -> bool:
-        """Whether one ticket with these categories, its own and its add-ons', is for that day."""
+        """Whether a ticket with these ticket type and add-on keys is valid on the day `key`."""
         for ticket_type in map(self.category, categories):
             if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
                 return False
@@ -530,44 +537,45 @@ class EventSpec:
             return replace(spec, starts_local=scheduled[0].starts_local, ends_local=scheduled[-1].ends_local)
         return spec
 
-    def read_by(self, wanted: Sequence[str]) -> EventSpec:
+    def read_by(self, languages: Sequence[str]) -> EventSpec:
         """A copy in which each text has only the language that suits a reader of these languages best."""
         questions = tuple(
             replace(
-                each,
-                label=each.label.only(wanted),
-                help=None if each.help is None else each.help.only(wanted),
-                choices={key: label.only(wanted) for key, label in each.choices.items()},
-                former=each.former and {key: label.only(wanted) for key, label in each.former.items()},
+                question,
+                label=question.label.only(languages),
+                help=None if question.help is None else question.help.only(languages),
+                choices={key: label.only(languages) for key, label in question.choices.items()},
+                former=question.former
+                and {key: label.only(languages) for key, label in question.former.items()},
             )
-            for each in self.form.questions
+            for question in self.form.questions
         )
         return replace(
             self,
-            title=self.title.only(wanted),
-            description=None if self.description is None else self.description.only(wanted),
-            venue=None if self.venue is None else self.venue.only(wanted),
+            title=self.title.only(languages),
+            description=None if self.description is None else self.description.only(languages),
+            venue=None if self.venue is None else self.venue.only(languages),
             categories=tuple(
                 replace(
-                    each,
-                    title=each.title.only(wanted),
-                    summary=None if each.summary is None else each.summary.only(wanted),
+                    ticket_type,
+                    title=ticket_type.title.only(languages),
+                    summary=None if ticket_type.summary is None else ticket_type.summary.only(languages),
                 )
-                for each in self.categories
+                for ticket_type in self.categories
             ),
             form=replace(self.form, questions=questions),
             programme=tuple(
                 replace(
-                    each,
-                    title=each.title.only(wanted),
-                    details=None if each.details is None else each.details.only(wanted),
+                    item,
+                    title=item.title.only(languages),
+                    details=None if item.details is None else item.details.only(languages),
                 )
-                for each in self.programme
+                for item in self.programme
             ),
         )
 
     def returning_ends_ms(self) -> int | None:
-        """From when on attendees cannot give tickets back, ms since the epoch; None without such a time."""
+        """Return the cancellation deadline in ms since the epoch, or None if there is none."""
         return None if self.returning_until is None else self.starts_ms() - self.returning_until * _HOUR_MS
 
     def may_return(self, now_ms: int) -> bool:
@@ -612,7 +620,7 @@ def _date_as_text(day: Day) -> Text:
 
 @lru_cache(maxsize=64)
 def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
-    """A day admits people on its whole date and until its end, but never while another one does."""
+    """Return each day's check-in window: its whole date and until its end, without overlapping another."""
     opens, closes = [], []
     for day in days:
         first = date.fromisoformat(day.starts_local[:10])
@@ -647,7 +655,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class PreviousTime:
-    """When a day, or slot 1 of a row, was before the change that led to this `version` of the event."""
+    """The time of a day, or of a row's slot 1, before the change that led to this event `version`."""
 
     key: str
     version: int
@@ -690,13 +698,19 @@ class Event:
     moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
 
     def for_strangers(self) -> Event:
-        """Without what only invited people and guests may see. Changes name the previous venue."""
+        """Return the event without the details reserved for invitees.
+
+        `changes` would reveal earlier venues.
+        """
         if not (self.spec.invited_only and self.spec.hides_details):
             return self
         return replace(self, spec=replace(self.spec, venue=None, description=None, programme=()), changes=())
 
     def draw_phase(self, now_ms: int) -> DrawPhase | None:
-        """None if the event has no draw. That of a cancelled or ended event stays where it was."""
+        """Return the draw's phase, or None without a draw.
+
+        Cancelling or ending the event does not change it.
+        """
         if self.spec.draw is None:
             return None
         if self.draw is None:
@@ -712,7 +726,7 @@ class Event:
 
     @property
     def has_pending_draw(self) -> bool:
-        """Whether it has a draw that is still to be finished. Closing registration does not stop one."""
+        """Whether the event has an unfinished draw. Closing registration does not stop a draw."""
         if self.spec.draw is None or self.status not in (EventStatus.OPEN, EventStatus.CLOSED):
             return False
         return self.draw is None or self.draw.finished_ms is None

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class Fault(NamedTuple):
-    """What is wrong with a field. `code` names the words in `faults/`, which also say what to do."""
+    """A validation error of a field. `code` is the key of its message in `faults/`."""
 
     field: str
     code: str

@@ -20,8 +20,10 @@ def instant_ms(local: str, zone: str, fold: int = 0) -> int:
 
 
 def end_ms(starts_local: str, ends_local: str, zone: str) -> int:
-    """When clocks are put back, a local end may be earlier than its start. Then the second occurrence of that
-    local time is meant."""
+    """Convert a local end time to ms since the epoch.
+
+    When clocks go back, the end may appear to precede the start; its second occurrence is then used.
+    """
     ends_ms = instant_ms(ends_local, zone)
     if ends_ms > instant_ms(starts_local, zone):
         return ends_ms

@@ -14,7 +14,7 @@ from veltrix.domain.events.text import Text
 class SlotRow:
     """Makes a programme item bookable: `count` consecutive slots of `minutes`, each with this `capacity`.
 
-    `categories` are ticket categories, or one add-on category. `once`: a ticket can have only one of the
+    `categories` are the keys of ticket types, or of one add-on. `once`: a ticket can have only one of the
     slots. The row exists only on `weekdays` (Monday is 1), if there are any. `closed` are the numbers of its
     cancelled slots. `day` is the key of its day, if the event has days.
     """
@@ -57,7 +57,7 @@ class ProgrammeItem:
 
 
 def is_slot_key(pool: str) -> bool:
-    """Each slot is also a pool. Its key is that of its row and its number from 1, such as `maths/7`."""
+    """Whether a pool is a time slot, whose key is its row's key and its number from 1, such as `maths/7`."""
     return "/" in pool
 
 
@@ -65,11 +65,11 @@ def row_key_of(slot: str) -> str:
     return slot.partition("/")[0]
 
 
-def seat_kind(category: str, slot: str | UnsetType | None) -> str:
-    """Names the seats that need the same pools: a category, or a category in one slot."""
-    return f"{category} {slot}" if slot else category
+def seat_kind(ticket_type: str, slot: str | UnsetType | None) -> str:
+    """Return a key shared by tickets that need the same pools: their type and, if any, their slot."""
+    return f"{ticket_type} {slot}" if slot else ticket_type
 
 
 def split_seat_kind(kind: str) -> tuple[str, str]:
-    category, _, slot = kind.partition(" ")
-    return category, slot
+    ticket_type, _, slot = kind.partition(" ")
+    return ticket_type, slot

@@ -54,14 +54,14 @@ class Condition:
     def is_met_by(self, answer: object) -> bool:
         if isinstance(answer, bool):
             answer = str(answer).lower()
-        return any(given in self.answers for given in (answer if isinstance(answer, list) else [answer]))
+        return any(choice in self.answers for choice in (answer if isinstance(answer, list) else [answer]))
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
     """A question of the registration form. `choices` maps a stable key to its text.
 
-    With `asked_with`, only people with a seat of one of these categories are asked. `former` has the choices
+    With `asked_with`, only people with a ticket of one of these types are asked. `former` has the choices
     that are not offered any more, so that the answers of those who made them stay readable.
 
     `minimum` and `maximum` limit a number. `min_age` and `max_age` limit a date of birth, in completed years
@@ -88,7 +88,7 @@ class Question:
 
     @property
     def is_for_children(self) -> bool:
-        """Whether its age limit says that the attendee is hardly the buyer."""
+        """Whether the age limit implies a minor, who is unlikely to be the buyer."""
         return self.max_age is not None and self.max_age < limits.ADULT_MIN_AGE
 
     @property
@@ -130,16 +130,16 @@ class Form:
             self,
             questions=tuple(
                 replace(
-                    each,
+                    question,
                     choices={
                         key: text
-                        for key, text in each.known_choices.items()
-                        if key in each.choices or made is None or key in made
+                        for key, text in question.known_choices.items()
+                        if key in question.choices or made is None or key in made
                     },
                 )
-                if each.former
-                else each
-                for each in self.questions
+                if question.former
+                else question
+                for question in self.questions
             ),
         )
 
@@ -157,5 +157,5 @@ def skipped_questions(questions: Iterable[Question], answers: Mapping[str, objec
 
 
 def is_asked(question: Question, categories: Collection[str]) -> bool:
-    """Whether the question applies to a seat with these categories, add-ons included. A donation has none."""
+    """Whether the question applies to a ticket with these type and add-on keys. A donation has none."""
     return any(not question.asked_with or key in question.asked_with for key in categories)

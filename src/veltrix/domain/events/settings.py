@@ -19,7 +19,7 @@ keep their bytes, and a replay compares equal."""
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A number is from `least` to `most`. Any value but the default needs the rules version `since`."""
+    """A setting's default and range (`least` to `most`). Other values than the default need rules `since`."""
 
     default: int | None
     since: int

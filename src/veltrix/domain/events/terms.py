@@ -19,8 +19,11 @@ class UnpaidLimit:
 
 @dataclass(frozen=True, slots=True)
 class BankTransfer:
-    """Seats are held for `days` until the money has arrived; people are reminded `remind_days` before the
-    end; 0 is no reminder. From `ends_days` before the event on, nobody can choose a transfer."""
+    """The terms of payment by bank transfer.
+
+    Tickets are held for `days`, with a reminder `remind_days` before the deadline (0 for none). Transfers are
+    no longer offered from `ends_days` before the event.
+    """
 
     account_holder: str
     iban: str
@@ -35,16 +38,14 @@ class BankTransfer:
         return not self.ends_days or now_ms < starts_ms - self.ends_days * limits.DAY_MS
 
     def due_ms(self, since_ms: int, starts_ms: int) -> int:
-        """Until when to pay for places that are not held: in `days`, and before the event if that is still to
-        come."""
+        """Return the deadline for tickets that are not held: after `days`, or at an earlier start."""
         due_ms = since_ms + self.days * limits.PAYMENT_DAY_S * 1000
         return min(due_ms, starts_ms) if since_ms < starts_ms else due_ms
 
 
 @dataclass(frozen=True, slots=True)
 class OnlinePayment:
-    """Seats are held for `minutes` until they are paid at the organizer's payment provider, and for
-    `waitlist_minutes` if they come from the waitlist."""
+    """Online payment terms: tickets are held for `minutes`, or `waitlist_minutes` if promoted."""
 
     minutes: int = limits.ONLINE_HOLD_MINUTES
     waitlist_minutes: int = limits.ONLINE_WAITLIST_HOLD_MINUTES
@@ -52,8 +53,10 @@ class OnlinePayment:
 
 @dataclass(frozen=True, slots=True)
 class PaymentTerms:
-    """The ways to pay. Without any, everything must be free. `cash_at_door`: helpers may record cash of
-    whoever still owes something there, however they wanted to pay."""
+    """An event's payment methods. Without any, all tickets must be free.
+
+    `cash_at_door` lets helpers take cash for any amount due, whichever method the buyer chose.
+    """
 
     at_door: bool = False
     transfer: BankTransfer | None = None
@@ -71,13 +74,13 @@ class QuantityDiscount:
     all_tickets: bool = False
     categories: tuple[str, ...] = ()
 
-    def covers(self, category: str) -> bool:
-        return not self.categories or category in self.categories
+    def covers(self, ticket_type: str) -> bool:
+        return not self.categories or ticket_type in self.categories
 
 
 @dataclass(frozen=True, slots=True)
 class RefundStep:
-    """Whoever gives a ticket back up to `hours` before the start gets so much of its price back."""
+    """A refund of `percent` for tickets cancelled at least `hours` before the start."""
 
     hours: int
     percent: int
@@ -85,8 +88,10 @@ class RefundStep:
 
 @dataclass(frozen=True, slots=True)
 class FullRefund:
-    """After the event was moved: whoever registered before `before_ms` can give tickets back for the full
-    price until `until_ms`. The decider sets `before_ms`, in log time."""
+    """The offer of a full refund until `until_ms` after an event was moved.
+
+    It applies to registrations made before `before_ms`, a log time that the decider sets.
+    """
 
     until_ms: int
     before_ms: int = 0

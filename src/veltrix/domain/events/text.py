@@ -15,12 +15,12 @@ class Text:
     default: str
     values: Mapping[str, str]
 
-    def best(self, *wanted: str) -> str:
+    def best(self, *languages: str) -> str:
         """The text that suits a reader of these languages best, in order of preference; else the default."""
-        tag = best_tag(wanted, self.values)
+        tag = best_tag(languages, self.values)
         return self.values[self.default if tag is None else tag]
 
-    def only(self, wanted: Sequence[str]) -> Text:
+    def only(self, languages: Sequence[str]) -> Text:
         """A copy with only the text for this reader."""
-        tag = best_tag(wanted, self.values) or self.default
+        tag = best_tag(languages, self.values) or self.default
         return Text(tag, {tag: self.values[tag]})

@@ -24,7 +24,10 @@ def announced_changes(
     silent: bool,
     has_registrations: bool,
 ) -> tuple[Change, ...]:
-    """`Event.changes` with the new specification. If nothing is announced, a note corrects earlier notes."""
+    """Return `Event.changes` for a new specification.
+
+    If nothing is announced, `note` replaces the notes of earlier changes.
+    """
     if event.status is EventStatus.DRAFT or spec.sells_cards:
         return event.changes
     old, text = event.spec, _without_join_url(note or "", event.spec, spec)
@@ -51,7 +54,7 @@ def announced_changes(
 
 
 def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
-    """`Moves.previous` with the new specification."""
+    """Return the previous times of moved days and slot rows (`Moves.previous`) for a new specification."""
     if event.status is EventStatus.DRAFT or not spec.has_own_schedules:
         return ()
     old, new = _periods(event.spec), _periods(spec)
@@ -91,7 +94,7 @@ def own_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> 
 
 
 def changes_since(event: Event, version: int) -> list[Change]:
-    """Including the changes that led to this version."""
+    """Return the announced changes that led to this version or a later one."""
     return [change for change in event.changes if change.version >= version]
 
 
@@ -117,7 +120,7 @@ def _times(period: Day | EventSpec) -> tuple[str, str]:
 
 
 def _without_join_url(note: str, *specs: EventSpec) -> str:
-    """People without a ticket read the note too."""
+    """Redact the join URL from a note, because people without a ticket can read it."""
     for spec in specs:
         note = " ".join("…" if reveals_join_url(word, spec) else word for word in note.split(" "))
     return note

@@ -49,9 +49,9 @@ class MailBudget:
         if priority is Priority.TICKET:
             per_day -= min(per_day // 20, limits.MAIL_URGENT_RESERVE_MAX)
         shares = [
-            (period_ms, max(1, most * (100 - reserve) // 100))
-            for period_ms, most in zip(_PERIODS_MS, (self.per_minute, self.per_hour, per_day), strict=True)
-            if most
+            (period_ms, max(1, limit * (100 - reserve) // 100))
+            for period_ms, limit in zip(_PERIODS_MS, (self.per_minute, self.per_hour, per_day), strict=True)
+            if limit
         ]
         return _due_ms(shares, usage, now_ms, ahead)
 
@@ -67,25 +67,27 @@ UNLIMITED: Final = MailBudget()
 def _due_ms(shares: list[tuple[int, int]], usage: Usage, now_ms: int, ahead: int) -> int:
     if not shares:
         return now_ms
-    *shorter, (period_ms, most) = shares
-    periods, rest = divmod(ahead, most)
-    first_ms, last_ms = (_below_ms(usage, period_ms, most - count, now_ms) for count in (0, rest))
+    *shorter, (period_ms, limit) = shares
+    periods, rest = divmod(ahead, limit)
+    first_ms, last_ms = (_below_ms(usage, period_ms, limit - count, now_ms) for count in (0, rest))
     due_ms = periods * period_ms + max(last_ms, _due_ms(shorter, (), first_ms, rest))
     return max(due_ms, _due_ms(shorter, usage, now_ms, ahead))
 
 
-def _below_ms(usage: Usage, period_ms: int, most: int, now_ms: int) -> int:
-    """From when on the period has fewer than `most` mails."""
+def _below_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
+    """Return the earliest time at which the rolling period contains fewer than `limit` mails."""
     for at_ms, count in reversed(usage):
-        most -= count
-        if most <= 0:
+        limit -= count
+        if limit <= 0:
             return max(now_ms, at_ms + period_ms)
     return now_ms
 
 
 def compacted(usage: Usage, now_ms: int) -> Usage:
-    """At most a few hundred entries. Mails count as a little later than they were, but never later than now,
-    so a clock that was ahead blocks nothing for long."""
+    """Merge the usage into at most a few hundred entries, rounding times up.
+
+    Times are capped at `now_ms`, so a clock that was ahead does not block sending for long.
+    """
     steps: dict[tuple[int, int], tuple[int, int]] = {}
     for at_ms, count in sorted((min(at_ms, now_ms), count) for at_ms, count in usage if count):
         if period_ms := next((ms for ms in _PERIODS_MS if now_ms - at_ms < ms), 0):
@@ -95,7 +97,7 @@ def compacted(usage: Usage, now_ms: int) -> Usage:
 
 
 def released(usage: Usage, counted_ms: int) -> Usage:
-    """Without one mail that was counted at this time, but not sent."""
+    """Return the usage without one mail that was counted at `counted_ms` but not sent."""
     for index, (at_ms, count) in enumerate(usage):
         if at_ms >= counted_ms and count:
             return [*usage[:index], (at_ms, count - 1), *usage[index + 1 :]]

@@ -83,7 +83,7 @@ class NoticeKind(StrEnum):
             priority=Priority.BULK,
         ),
     )
-    # It shows nothing that a stranger may have typed.
+    # This mail includes no user input, since a stranger may have entered the address.
     UNVERIFIED = "unverified", MailSpec(Layout(seats=False), Status.UNVERIFIED, priority=Priority.TICKET)
     ENTERED = (
         "entered",
@@ -314,10 +314,10 @@ TEMPLATED: Final = tuple(
 
 
 def spec_of(kind: str) -> MailSpec:
-    """The row of a stored kind. Webhooks and mails of a later release get the defaults."""
+    """Return the spec of a stored kind; the default for webhooks and kinds from a later release."""
     return _SPECS.get(kind, _DEFAULT)
 
 
 def choice_in(kind: str) -> str:
-    """The category that people can stop or start by a link in such a mail; empty if it has none."""
+    """Return the subscription category that a link in this kind of mail controls; empty if it has none."""
     return REMINDERS if kind == NoticeKind.TICKETS else spec_of(kind).category

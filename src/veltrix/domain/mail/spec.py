@@ -1,4 +1,4 @@
-"""The columns of the table of mails in `kinds.py`."""
+"""`MailSpec` and its parts, which describe each kind of mail in `kinds.py`."""
 
 from __future__ import annotations
 
@@ -57,11 +57,11 @@ class Topic(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """What a mail shows: the event's picture, the seats, the link, a hold's deadline, a calendar file.
-    A `REQUEST` is only attached for confirmed registrations.
+    """The parts that a mail shows, such as the cover picture, the link or a hold's deadline.
 
-    An organizer's template gets all of `seats`. Veltrix's text lists the `tickets` only where they are the
-    news, has their `codes` where people look for them, and the `sums` where money has moved or is open.
+    `seats` passes the tickets to an organizer's template. The built-in text lists them only with `tickets`,
+    their codes with `codes`, and amounts with `sums`. `method` attaches a calendar file; a `REQUEST` only for
+    confirmed registrations.
     """
 
     ended: bool | None = False
@@ -99,18 +99,18 @@ class MailSpec:
     lifetime_s: int = 0
     """A direct mail is not sent later than this; 0 is no limit."""
     is_receipt: bool = False
-    """It only confirms a change to somebody who has their link already."""
+    """Whether the mail only confirms a change to somebody who already has their link."""
     is_last: bool = False
-    """Its recipient has no part in the registration afterwards."""
+    """Whether the recipient is no longer part of the registration afterwards."""
     for_payer: bool = False
-    """It goes to whoever paid, who may not hold the tickets."""
+    """Whether the mail goes to the payer, who may not hold the tickets."""
     for_entrants: bool = False
-    """Organizers' templates also apply to entrants of a draw. They wrote all others for ticket holders."""
+    """Whether an organizer's template also applies to draw entrants, and not only to ticket holders."""
     with_invoice: bool = False
     """The valid invoice is attached, even if an earlier mail had it."""
     about_addon: bool = False
-    """The seat of its fact may be an add-on."""
+    """Whether the ticket named in the fact may be an add-on."""
     asks_for_code: bool = False
     """While the order is provisional, the request to confirm the order is sent instead."""
     offers_refund: bool = False
-    """It mentions a full refund that is offered after a change."""
+    """Whether the mail mentions a full refund that is offered after a change."""

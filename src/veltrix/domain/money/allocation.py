@@ -1,11 +1,12 @@
-"""Brings an account in line with its registration's seats. This follows every change of either.
+"""Reconciles a registration's account with its tickets after every change to either.
 
-Rules change only seats, prices and fees. `settle` derives the charges from them, and assigns the money:
+Rules change only tickets, prices and fees. `settle` derives the charges and allocates the money:
 
-1. Money stays on its seat as far as that is charged. The rest is released.
-2. Unpaid charges take released, undecided and owed money, but never that of a previous holder for what the
-   present one has added.
-3. What is left of a cancelled seat is undecided, up to the part that was not promised. All else is owed.
+1. Money stays with its ticket up to the amount charged. The rest is released.
+2. Unpaid charges take released, undecided and owed money, but a previous holder never pays for additions.
+3. A cancelled ticket's remaining money is undecided, unless its refund was promised. All else is owed.
+
+Undecided money awaits the organizer's choice between fee and refund. `seat` fields hold ticket numbers.
 """
 
 from __future__ import annotations
@@ -58,12 +59,12 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
 
 
 def is_charged(registration: Registration, ticket: Ticket) -> bool:
-    """Whether the seat costs its price."""
+    """Whether the ticket's price is charged."""
     return registration.status in SEATED and ticket.has_place and ticket.kept_minor is UNSET
 
 
 def is_undecided(registration: Registration, ticket: Ticket) -> bool:
-    """Whether the seat was cancelled or has expired, and its fee has not been set."""
+    """Whether the ticket was cancelled or has expired, and its fee has not been set."""
     was_seated = ticket.addon is UNSET or ticket.addon.status not in _NEVER_SEATED
     is_gone = not ticket.active or registration.status in _ENDED
     has_price = ticket.price_minor > 0 and ticket.passed_on is UNSET
@@ -71,7 +72,7 @@ def is_undecided(registration: Registration, ticket: Ticket) -> bool:
 
 
 def retainable_minor(registration: Registration, ticket: Ticket) -> int:
-    """The most that the organizer can still decide to retain of a seat."""
+    """Return the most that the organizer can still decide to retain for a ticket."""
     cancelled_minor = (
         ticket.price_minor - (ticket.promised_minor or 0) if is_undecided(registration, ticket) else 0
     )
@@ -79,7 +80,7 @@ def retainable_minor(registration: Registration, ticket: Ticket) -> int:
 
 
 def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
-    """The cancellation fee is waived first, and then that for a cheaper ticket."""
+    """Return the ticket with fees waived: first the cancellation fee, then the downgrade fee."""
     of_downgrade_minor = max(0, waived_minor - (ticket.kept_minor or 0))
     return replace(
         ticket,
@@ -101,7 +102,7 @@ def rates_of(ticket_type: TicketType | None) -> Rates:
 
 
 def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, ticket: Ticket) -> None:
-    """Charge the seat's price and fee. Nobody owes anything for a cancelled event.
+    """Charge the ticket's price and fee. Nobody owes anything for a cancelled event.
 
     An increase is charged to the present holder. A fee is shared by the orders that were charged the price.
     """
@@ -139,7 +140,7 @@ def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, ti
 
 
 def _has_lapsed(event: Event, registration: Registration, ticket: Ticket) -> bool:
-    """Whether the seat is lost in a way that a late payment or a rebooking can undo."""
+    """Whether the ticket is lost in a way that a late payment or a rebooking can undo."""
     return (
         event.status is EventStatus.CANCELLED
         or registration.status is RegistrationStatus.EXPIRED
@@ -165,16 +166,16 @@ def _lower(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter
 def _release_excess(books: Bookkeeper, registration: Registration) -> None:
     """Release what exceeds a charge, the newest money first. Held add-ons keep none: they are paid last."""
     held = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
-    left = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
+    remaining = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
     for position, amount_minor in list(books.funds.items()):
         if position.pot in (Pot.PRICE, Pot.FEE):
-            staying_minor = min(amount_minor, left.get(position.claim, 0))
-            left[position.claim] = left.get(position.claim, 0) - staying_minor
+            staying_minor = min(amount_minor, remaining.get(position.claim, 0))
+            remaining[position.claim] = remaining.get(position.claim, 0) - staying_minor
             books.move(position, position._replace(pot=Pot.UNASSIGNED), amount_minor - staying_minor)
 
 
 def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
-    """Pay fees from their own seat's money, and then all charges in the order of the seats."""
+    """Pay fees from their own ticket's money, and then all charges in ticket order."""
     unpaid = Counter(books.charges)
     for position, amount_minor in books.funds.items():
         unpaid[position.claim] -= amount_minor
@@ -183,8 +184,10 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
     claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, rank[claim.seat]))
     for claim in claims:
         if claim.pot is Pot.FEE:
-            own = [position for position in _free(books, claim.seat) if position.order == claim.order]
-            for position, part_minor in _shares(books, registration, own, unpaid[claim]):
+            own_positions = [
+                position for position in _free(books, claim.seat) if position.order == claim.order
+            ]
+            for position, part_minor in _shares(books, registration, own_positions, unpaid[claim]):
                 books.move(
                     position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor
                 )
@@ -194,15 +197,15 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
             books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
 
 
-def _free(books: Bookkeeper, seat: int) -> list[Position]:
-    """The released and undecided money of a seat."""
-    return [key for key in books.funds if key.seat == seat and key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)]
+def _free(books: Bookkeeper, number: int) -> list[Position]:
+    """Return the released and undecided positions of a ticket."""
+    return [key for key in books.funds if key.seat == number and key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)]
 
 
 def _shares(
     books: Bookkeeper, registration: Registration, positions: list[Position], amount_minor: int
 ) -> list[tuple[Position, int]]:
-    """Up to this amount from these positions, so that each payment bears the same percentage."""
+    """Split up to `amount_minor` among the positions, so that each bears the same percentage."""
     available = {position: books.funds[position] for position in positions}
     if amount_minor >= sum(available.values()):
         return list(available.items())
@@ -241,23 +244,22 @@ def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
 
 
 def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) -> None:
-    """Leave to the organizer what they may retain; the rest is owed.
+    """Mark the remaining money as undecided if the organizer may retain it, and otherwise as owed.
 
-    They cannot retain an online payment that came too late for its seats, nor any that arrives for a
-    cancelled event.
+    Late online payments, and any payment that arrives for a cancelled event, cannot be retained.
     """
-    free_seats = {key.seat for key in books.funds if key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)}
-    if not free_seats:
+    ticket_numbers = {key.seat for key in books.funds if key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)}
+    if not ticket_numbers:
         return
     has_expired = registration.status is RegistrationStatus.EXPIRED
     limits = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
     spare_minor = sum(limits.values())
-    for seat in sorted(free_seats, reverse=True):  # 0 is last, and gets what the seats leave of their limits
-        positions = _free(books, seat)
-        retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not seat))]
-        if not seat and event.status is EventStatus.CANCELLED:
+    for number in sorted(ticket_numbers, reverse=True):  # 0 (no ticket) is last, and gets the unused limits
+        positions = _free(books, number)
+        retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not number))]
+        if not number and event.status is EventStatus.CANCELLED:
             retainable = [key for key in retainable if key.pot is Pot.UNDECIDED]
-        undecided = dict(_shares(books, registration, retainable, limits.get(seat, spare_minor)))
+        undecided = dict(_shares(books, registration, retainable, limits.get(number, spare_minor)))
         spare_minor -= sum(undecided.values())
         for position, amount_minor in [(position, books.funds[position]) for position in positions]:
             undecided_minor = undecided.get(position, 0)
@@ -266,7 +268,7 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
 
 
 def _refund_online_first(books: Bookkeeper) -> None:
-    """Let a payer's other money pay instead of their online payments, which can be refunded automatically."""
+    """Swap a payer's funds so that refunds come from online payments, which are refunded automatically."""
     failed = {
         part.payment
         for refund in books.refunds.values()
@@ -291,7 +293,7 @@ def _refund_online_first(books: Bookkeeper) -> None:
 
 
 def _charge_undecided(books: Bookkeeper, registration: Registration) -> None:
-    """A cancelled seat stays charged as far as its money is undecided. An expired one was never sold."""
+    """Charge cancelled tickets for their undecided money. Expired tickets were never sold."""
     undecided = Counter[Claim]()
     if registration.status is not RegistrationStatus.EXPIRED:
         for position, amount_minor in books.funds.items():

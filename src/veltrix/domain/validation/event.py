@@ -56,7 +56,7 @@ _INSTANT_MAX_MS = 253_402_300_799_999
 
 
 def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX) -> list[Fault]:
-    """Everything that is wrong with a specification by itself; empty when it is sound."""
+    """Return all faults of a specification; empty if it is valid."""
     return [
         *_check_identity(spec),
         *_check_times(spec),
@@ -82,7 +82,10 @@ def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX)
 def check_change(
     old: EventSpec, new: EventSpec, *, published: bool, pools_most: int = limits.POOLS_PER_CATEGORY_MAX
 ) -> list[Fault]:
-    """Everything that forbids changing `old` into `new`; a published event keeps what people hold."""
+    """Return the faults of changing `old` into `new`.
+
+    A published event keeps its ticket types, pools and slots.
+    """
     faults = check_spec(new, pools_most)
     if new.form.version < old.form.version:
         faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
@@ -118,7 +121,7 @@ def check_change(
     return faults
 
 
-def _check_text(name: str, text: Text, most: int) -> Iterator[Fault]:
+def _check_text(name: str, text: Text, maximum: int) -> Iterator[Fault]:
     if not text.values:
         yield Fault(name, "no_text")
         return
@@ -131,8 +134,8 @@ def _check_text(name: str, text: Text, most: int) -> Iterator[Fault]:
             yield Fault(f"{name}.values", "language_tag", {"given": tag})
         if not value.strip():
             yield Fault(f"{name}.values.{tag}", "blank_text")
-        if len(value) > most:
-            yield Fault(f"{name}.values.{tag}", "many_characters", {"count": len(value), "most": most})
+        if len(value) > maximum:
+            yield Fault(f"{name}.values.{tag}", "many_characters", {"count": len(value), "most": maximum})
 
 
 def _check_identity(spec: EventSpec) -> Iterator[Fault]:
@@ -211,7 +214,7 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
 
 
 def check_sold_days(old: EventSpec, new: EventSpec) -> list[Fault]:
-    """Once somebody has registered, a day stays: it has check-ins, and is in their calendar."""
+    """Reject removing days once people have registered, since check-ins and calendars refer to them."""
     return [Fault("days", "day_missing", {"given": day.key}) for day in old.days if new.day(day.key) is None]
 
 
@@ -290,24 +293,24 @@ def _check_category(ticket_type: TicketType, pools: set[str], pools_most: int) -
 
 
 def _check_card(name: str, ticket_type: TicketType) -> Iterator[Fault]:
-    card = ticket_type.card
-    assert card is not None, "only cards are checked"
+    terms = ticket_type.card
+    assert terms is not None, "only passes are checked"
     if ticket_type.addon_to is not None:
         yield Fault(name, "no_card_addon")
-    if not 1 <= card.visits <= limits.CARD_VISITS_MAX:
+    if not 1 <= terms.visits <= limits.CARD_VISITS_MAX:
         yield Fault(
             f"{name}.visits",
             "outside_one_to",
-            {"given": card.visits, "most": limits.CARD_VISITS_MAX},
+            {"given": terms.visits, "most": limits.CARD_VISITS_MAX},
         )
-    if not 1 <= card.months <= limits.CARD_MONTHS_MAX:
+    if not 1 <= terms.months <= limits.CARD_MONTHS_MAX:
         yield Fault(
             f"{name}.months",
             "outside_one_to",
-            {"given": card.months, "most": limits.CARD_MONTHS_MAX},
+            {"given": terms.months, "most": limits.CARD_MONTHS_MAX},
         )
-    if not _KEY.fullmatch(card.ticket):
-        yield Fault(f"{name}.ticket", "invalid_key", {"given": card.ticket})
+    if not _KEY.fullmatch(terms.ticket):
+        yield Fault(f"{name}.ticket", "invalid_key", {"given": terms.ticket})
 
 
 def _check_condition(name: str, question: Question, earlier: tuple[Question, ...]) -> Iterator[Fault]:
@@ -377,9 +380,9 @@ def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
         yield Fault("reminders", "many_entries", {"count": len(hours), "most": limits.REMINDERS_MAX})
     if len(set(hours)) != len(hours):
         yield Fault("reminders", "hours_twice")
-    for each in hours:
-        if not 1 <= each <= limits.REMINDER_MAX_H:
-            yield Fault("reminders", "reminder_hours", {"given": each, "most": limits.REMINDER_MAX_H})
+    for lead_h in hours:
+        if not 1 <= lead_h <= limits.REMINDER_MAX_H:
+            yield Fault("reminders", "reminder_hours", {"given": lead_h, "most": limits.REMINDER_MAX_H})
 
 
 def _check_ranges(spec: EventSpec, *names: str) -> Iterator[Fault]:
@@ -395,10 +398,10 @@ def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
     if len(spec.quantity_discounts) > limits.QUANTITY_DISCOUNTS_MAX:
         yield Fault("quantity_discounts", "too_many", {"most": limits.QUANTITY_DISCOUNTS_MAX})
     for index, discount in enumerate(spec.quantity_discounts):
-        name, most = f"quantity_discounts.{index}", spec.seats_per_registration
-        if not 1 < discount.min_tickets <= most:
+        name, maximum = f"quantity_discounts.{index}", spec.seats_per_registration
+        if not 1 < discount.min_tickets <= maximum:
             yield Fault(
-                f"{name}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": most}
+                f"{name}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": maximum}
             )
         if not 1 <= discount.percent <= 100:
             yield Fault(f"{name}.percent", "outside_one_to", {"given": discount.percent, "most": 100})
@@ -450,7 +453,7 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_approval(spec: EventSpec) -> Iterator[Fault]:
-    """A series takes no applications: bookings, passes and rebookings get their seats at once."""
+    """Validate approval settings. A series allows none, as its bookings must be seated immediately."""
     yield from _check_ranges(spec, "approval_days")
     in_series = spec.series is not None
     if in_series and spec.needs_approval:
@@ -464,7 +467,7 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:
-    """With a price step that ends by quantity, the place would decide the price."""
+    """Validate the draw. Price steps by quantity are ruled out, as the drawn place would decide the price."""
     draw = spec.draw
     if draw is None:
         return
@@ -492,7 +495,7 @@ def allows_draw(spec: EventSpec) -> bool:
 
 
 def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:
-    """What forbids a change of a draw that somebody has entered, or whose list is fixed."""
+    """Return the faults of changing a draw that has entries or a fixed list."""
     before, after = event.spec.draw, new.draw
     if before is None:
         return []
@@ -554,23 +557,23 @@ def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
 
 
 def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
-    """Parts with a tax rate of their own cost no more than the ticket."""
-    parts, most, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
-    if len(parts) > most:
-        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": most})
+    """Validate the tax parts, which must not exceed the price, and the ticket's worth."""
+    parts, maximum, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
+    if len(parts) > maximum:
+        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})
     for index, part in enumerate(parts):
-        at = f"{name}.tax_parts.{index}"
-        yield from _check_text(f"{at}.title", part.title, limits.TEXT_MAX_CHARS)
+        path = f"{name}.tax_parts.{index}"
+        yield from _check_text(f"{path}.title", part.title, limits.TEXT_MAX_CHARS)
         if not 0 <= part.price_minor <= left_minor:
             yield Fault(
-                f"{at}.amount_minor", "outside_zero_to", {"given": part.price_minor, "most": left_minor}
+                f"{path}.amount_minor", "outside_zero_to", {"given": part.price_minor, "most": left_minor}
             )
         left_minor -= max(0, part.price_minor)
         if not 0 <= part.rate_bp <= 10_000:
-            yield Fault(f"{at}.rate_bp", "tax_rate", {"given": part.rate_bp})
-    worth_minor, most = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
-    if worth_minor is not None and not 0 <= worth_minor <= most:
-        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": most})
+            yield Fault(f"{path}.rate_bp", "tax_rate", {"given": part.rate_bp})
+    worth_minor, maximum = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
+    if worth_minor is not None and not 0 <= worth_minor <= maximum:
+        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": maximum})
 
 
 def _check_codes(spec: EventSpec) -> Iterator[Fault]:
@@ -606,9 +609,9 @@ def _check_effect(name: str, code: AccessCode) -> Iterator[Fault]:
 
 
 def _check_discount(name: str, discount: Discount) -> Iterator[Fault]:
-    most = 10_000 if discount.kind is DiscountKind.PERCENT else limits.PRICE_MAX_MINOR
-    if not 0 <= discount.value <= most:
-        yield Fault(f"{name}.value", "outside_zero_to", {"given": discount.value, "most": most})
+    maximum = 10_000 if discount.kind is DiscountKind.PERCENT else limits.PRICE_MAX_MINOR
+    if not 0 <= discount.value <= maximum:
+        yield Fault(f"{name}.value", "outside_zero_to", {"given": discount.value, "most": maximum})
 
 
 def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
@@ -617,40 +620,40 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
         yield Fault(
             "check_in_lists", "many_entries", {"count": len(lists), "most": limits.CHECK_IN_LISTS_MAX}
         )
-    if len({each.key for each in lists}) != len(lists):
+    if len({entry.key for entry in lists}) != len(lists):
         yield Fault("check_in_lists", "list_twice")
-    for each in lists:
-        name = f"check_in_lists.{each.key}"
-        if not _KEY.fullmatch(each.key):
-            yield Fault("check_in_lists", "key_characters", {"given": each.key})
-        yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
-        for key in each.categories:
+    for entry in lists:
+        name = f"check_in_lists.{entry.key}"
+        if not _KEY.fullmatch(entry.key):
+            yield Fault("check_in_lists", "key_characters", {"given": entry.key})
+        yield from _check_text(f"{name}.title", entry.title, limits.TEXT_MAX_CHARS)
+        for key in entry.categories:
             if spec.category(key) is None:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
-        if not 0 <= each.times <= limits.CHECK_INS_PER_TICKET_MAX:
+        if not 0 <= entry.times <= limits.CHECK_INS_PER_TICKET_MAX:
             yield Fault(
-                f"{name}.times", "list_times", {"given": each.times, "most": limits.CHECK_INS_PER_TICKET_MAX}
+                f"{name}.times", "list_times", {"given": entry.times, "most": limits.CHECK_INS_PER_TICKET_MAX}
             )
-        if each.window is not None:
-            yield from _check_window(f"{name}.window", each.window)
+        if entry.window is not None:
+            yield from _check_window(f"{name}.window", entry.window)
 
 
 def _check_programme(spec: EventSpec) -> Iterator[Fault]:
     programme = spec.programme
     if len(programme) > limits.PROGRAMME_MAX:
         yield Fault("programme", "many_entries", {"count": len(programme), "most": limits.PROGRAMME_MAX})
-    for index, each in enumerate(programme):
+    for index, item in enumerate(programme):
         name = f"programme.{index}"
-        if not _CLOCK.fullmatch(each.time):
-            yield Fault(f"{name}.time", "no_clock", {"given": each.time})
-        most = limits.PROGRAMME_DAYS_MAX
-        if not 1 <= each.day <= most:
-            yield Fault(f"{name}.day", "outside_one_to", {"given": each.day, "most": most})
-        yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
-        if each.details is not None:
-            yield from _check_text(f"{name}.details", each.details, limits.TEXT_MAX_CHARS)
-        if each.slots is not None:
-            yield from _check_slot_row(f"{name}.slots", each.slots, spec)
+        if not _CLOCK.fullmatch(item.time):
+            yield Fault(f"{name}.time", "no_clock", {"given": item.time})
+        maximum = limits.PROGRAMME_DAYS_MAX
+        if not 1 <= item.day <= maximum:
+            yield Fault(f"{name}.day", "outside_one_to", {"given": item.day, "most": maximum})
+        yield from _check_text(f"{name}.title", item.title, limits.TEXT_MAX_CHARS)
+        if item.details is not None:
+            yield from _check_text(f"{name}.details", item.details, limits.TEXT_MAX_CHARS)
+        if item.slots is not None:
+            yield from _check_slot_row(f"{name}.slots", item.slots, spec)
     if (count := sum(row.count for row in spec.slot_rows)) > limits.SLOTS_MAX:
         yield Fault("programme", "many_slots", {"given": count, "most": limits.SLOTS_MAX})
 
@@ -661,15 +664,15 @@ def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     list_keys = [other.key for other in spec.slot_rows] + [entry.key for entry in spec.check_in_lists]
     if list_keys.count(row.key) > 1 or spec.day(row.key):
         yield Fault(f"{name}.key", "slot_key_taken", {"given": row.key})
-    for field, given, most in (
+    for field, value, maximum in (
         ("minutes", row.minutes, limits.SLOT_ROW_MINUTES_MAX),
         ("count", row.count, limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
         ("capacity", row.capacity, limits.CAPACITY_MAX),
         *(("closed", number, row.count) for number in row.closed),
         *(("weekdays", number, 7) for number in row.weekdays),
     ):
-        if not 1 <= given <= most:
-            yield Fault(f"{name}.{field}", "outside_one_to", {"given": given, "most": most})
+        if not 1 <= value <= maximum:
+            yield Fault(f"{name}.{field}", "outside_one_to", {"given": value, "most": maximum})
     if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
         yield Fault(f"{name}.numbering", "slot_numbering")
     for key in row.categories:
@@ -686,7 +689,7 @@ def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
 
 
 def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int]) -> list[Fault]:
-    """Only the job that refunds its bookings may close a slot that has any."""
+    """Reject closing slots with bookings, which only the job that refunds them may do."""
     booked = {slot.key for slot in event_slots(old) if taken.get(slot.key) and not slot.is_closed}
     closed = (slot.key for slot in event_slots(new) if slot.is_closed and slot.key in booked)
     return [Fault("programme", "slot_booked", {"given": key}) for key in closed]
@@ -703,9 +706,9 @@ def _check_valid_days(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_payment(spec: EventSpec) -> Iterator[Fault]:
-    wrong = check_steps(spec)
-    if wrong is not None:
-        yield Fault("refund_steps", wrong, {"most": limits.REFUND_STEPS_MAX})
+    fault_code = check_steps(spec)
+    if fault_code is not None:
+        yield Fault("refund_steps", fault_code, {"most": limits.REFUND_STEPS_MAX})
     if spec.payment is None:
         return
     if spec.holds is not None:
@@ -722,10 +725,10 @@ def _check_payment(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_online(online: OnlinePayment) -> Iterator[Fault]:
-    least, most = limits.ONLINE_HOLD_MINUTES_MIN, limits.ONLINE_HOLD_MINUTES_MAX
+    minimum, maximum = limits.ONLINE_HOLD_MINUTES_MIN, limits.ONLINE_HOLD_MINUTES_MAX
     for name, minutes in (("minutes", online.minutes), ("waitlist_minutes", online.waitlist_minutes)):
-        if not least <= minutes <= most:
-            params = {"given": minutes, "least": least, "most": most}
+        if not minimum <= minutes <= maximum:
+            params = {"given": minutes, "least": minimum, "most": maximum}
             yield Fault(f"payment.online.{name}", "payment_minutes", params)
 
 

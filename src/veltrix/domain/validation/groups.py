@@ -1,4 +1,4 @@
-"""Validates the ticket categories that admit several people or nobody."""
+"""Validates ticket types that admit several people (group tickets) or nobody (donations)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from veltrix.domain.events.faults import Fault
 
 
 def check_admits(spec: EventSpec) -> Iterator[Fault]:
-    most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    max_people = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
     for_attendees = spec.timed_categories.union(
         *(question.asked_with for question in spec.form.questions),
         *(ticket_type.addon_to or () for ticket_type in spec.categories),
@@ -22,8 +22,8 @@ def check_admits(spec: EventSpec) -> Iterator[Fault]:
             continue
         if ticket_type.addon_to is not None or ticket_type.card:
             yield Fault(name, "admits_of_addon")
-        elif not 0 <= ticket_type.admits <= most:
-            yield Fault(name, "admits_many", {"most": most})
+        elif not 0 <= ticket_type.admits <= max_people:
+            yield Fault(name, "admits_many", {"most": max_people})
         elif not ticket_type.admits and (
             ticket_type.pools or ticket_type.valid_days is not None or ticket_type.key in for_attendees
         ):

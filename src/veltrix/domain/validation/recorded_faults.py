@@ -1,7 +1,7 @@
-"""What decisions record about an invalid event, in English.
+"""The English messages that decisions record for an invalid event.
 
-Logs hold these words, and a replay must record the same, so they never change. People read the words of their
-language instead. Codes that are not here are recorded as they are, so a new fault needs no entry.
+A replay must produce the same text, so these messages never change. Users see localized messages instead.
+Unlisted codes are recorded as they are, so a new fault needs no entry.
 """
 
 from __future__ import annotations
