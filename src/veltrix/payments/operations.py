@@ -1,5 +1,6 @@
-"""API operations with which an organizer manually records a payment or refund, or decides to refund cancelled
-seats."""
+"""API operations with which an organizer manually records a payment or refund, or decides to refund
+cancelled tickets.
+"""
 
 from __future__ import annotations
 
@@ -64,8 +65,11 @@ class TransferReopener(Protocol):
     """Implemented by `ReversedTransfers` in `payments/bank`."""
 
     async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
-        """Ask the organizer about so much of an imported transfer, from when the reversal with this command
-        id is accepted. Call it before that is submitted, so that no crash can lose the money."""
+        """Return `amount_minor` of an imported bank transfer to review once the reversal `command` is
+        accepted.
+
+        Call this before submitting the reversal, so that a crash cannot lose the money.
+        """
 
 
 class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -81,7 +85,7 @@ class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def validate_payment(body: PaymentBody) -> None:
-    """Raises `Problem` with all invalid fields."""
+    """Validate the body, and raise a `Problem` that lists all invalid fields."""
     faults = list(check_line("/reference", body.reference)) if body.reference else []
     if not body.amount_minor and not body.accept_less:
         faults.append(FieldFault("/amount_minor", "zero_amount"))
@@ -98,7 +102,7 @@ def validate_payment(body: PaymentBody) -> None:
 
 
 async def check_refunded_seat(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
-    """Raise `Problem` unless a refund can name this seat."""
+    """Raise `Problem` unless a refund can refer to this ticket."""
     if all(ticket.number != number for ticket in subject.registration.seats):
         raise Problem(Refusal.UNKNOWN_SEAT.value)
     if not await gateway.has_journal(subject.entry.partition):
@@ -106,7 +110,10 @@ async def check_refunded_seat(gateway: CommandGateway, subject: RegistrationAcce
 
 
 def imported_reference(key: str) -> str:
-    """The reference of a payment from a bank statement is a hash: the bank's text has the payer's name."""
+    """Return the reference of an imported payment.
+
+    It is a hash, because the bank's text contains the payer's name.
+    """
     return f"bank {key[:12]}"
 
 
@@ -123,8 +130,10 @@ def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
 
 
 def bank_day(clock: Clock, entry: CachedEvent, registration: Registration, day: str) -> str | UnsetType:
-    """The day on which a bank booked a payment, if that was before today. One before the order is not
-    believed, because spreadsheets mix up days and months."""
+    """Return the bank's booking day if it is before today, else `UNSET`.
+
+    A day before the order is ignored, because spreadsheets mix up days and months.
+    """
     if not _day_at(entry, bought_ms(registration)) <= day < _day_at(entry, clock.now_ms()):
         return UNSET
     return day
@@ -144,17 +153,22 @@ def _is_day(text: str) -> bool:
 def _command_for(
     registration: Registration, body: PaymentBody, day: str
 ) -> RecordPayment | RecordRefund | ReversePayment:
-    who = registration.id, registration.person
+    target = registration.id, registration.person
     if body.amount_minor >= 0:
         return RecordPayment(
-            *who, body.amount_minor, body.reference, body.source, body.accept_less or UNSET, day=day or UNSET
+            *target,
+            body.amount_minor,
+            body.reference,
+            body.source,
+            body.accept_less or UNSET,
+            day=day or UNSET,
         )
     if body.mistaken:
         return ReversePayment(
-            *who, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less
+            *target, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less
         )
     return RecordRefund(
-        *who,
+        *target,
         -body.amount_minor,
         body.source,
         body.reference,
@@ -165,7 +179,7 @@ def _command_for(
 
 
 def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
-    """Raises `Problem` if it cannot be reversed by the amount."""
+    """Return the payment to reverse. Raises `Problem` if the amount cannot be reversed."""
     named = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
     lines = [line for line in named if line.held_minor]
     lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
@@ -175,7 +189,7 @@ def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
 
 
 def reversal_problem(lines: Iterable[PaymentLine], amount_minor: int) -> Problem:
-    """Why this much of a payment cannot be reversed; `lines` are its shares."""
+    """Return the error that explains why a payment, made up of `lines`, cannot be reversed by this amount."""
     lines = [line for line in lines if line.payment.source is not MoneySource.PROVIDER]
     is_refund_the_cause = any(line.sending_minor or line.refunded_minor for line in lines) and (
         amount_minor <= sum(line.held_minor + line.refunded_minor for line in lines)

@@ -136,7 +136,7 @@ class PaymentOperations:
 
 
 def _payment_out(statement: Statement, line: PaymentLine) -> PaymentShown:
-    """A payment that no provider manages."""
+    """Build the API representation of an offline payment."""
     payment = line.payment
     refunds = [_refund_out(line.registration, refund, payment.id) for refund in statement.refunds]
     return PaymentShown(
@@ -157,7 +157,7 @@ def _payment_out(statement: Statement, line: PaymentLine) -> PaymentShown:
 
 
 def _refund_out(registration_id: str, refund: Refund, payment_id: str = "") -> RefundOut:
-    """A refund that no provider manages; with `payment_id`, only its part of that payment."""
+    """Build the API representation of an offline refund, limited to its share of `payment_id` if given."""
     return RefundOut(
         refund.id,
         registration_id,

@@ -34,7 +34,10 @@ _GENERATED_ID: Final = re.compile(r"[a-z]+[-_][0-9a-f]{16,}")
 
 
 class PaymentData(PersonalDataStore):
-    """Payments and refunds are read from the ledger, so they include those for transferred tickets."""
+    """A person's payments and refunds.
+
+    They are read from the ledger, so they include those for transferred tickets.
+    """
 
     kinds = ("online_payment",)
 
@@ -42,7 +45,7 @@ class PaymentData(PersonalDataStore):
         export.payments += [payment for presence in subject.presences for payment in _payments(presence)]
 
     async def erase(self, subject: DataSubject) -> None:
-        """An online payment has the payer's data encrypted with their key."""
+        """Do nothing: the payer's data is encrypted with their key, which the erasure destroys."""
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
         references = [
@@ -78,7 +81,7 @@ class BankAccountData(PersonalDataStore):
         export.bank_accounts += await self.find(subject)
 
     async def erase(self, subject: DataSubject) -> None:
-        """Each account is encrypted with its payer's key."""
+        """Do nothing: each account is encrypted with its payer's key, which the erasure destroys."""
 
     async def find(self, subject: DataSubject) -> list[KeptBankAccount]:
         organizer, presences = subject.organizer, subject.presences
@@ -94,7 +97,7 @@ class BankAccountData(PersonalDataStore):
             accounts += [
                 _kept(AccountOrigin.ENTERED, entered.account)
                 for entered in await self._accounts.all_entered(organizer, order)
-                if same_email(entered.email, subject.email or "")  # else perhaps by a stranger
+                if same_email(entered.email, subject.email or "")  # others may be a stranger's
             ]
             returned = await self._accounts.returned_of(organizer, order)
             accounts += [_kept(AccountOrigin.RETURNED, account) for account in returned.values()]
@@ -134,7 +137,7 @@ class BankAccountData(PersonalDataStore):
 
 
 class UnmatchedPaymentData(PersonalDataStore):
-    """A bank transfer is a person's if it came from their account, or was suggested for them."""
+    """Unmatched bank transfers that came from the person's account or were suggested as theirs."""
 
     kinds = ("payment-question", "payment-dismissed")
 
@@ -143,8 +146,11 @@ class UnmatchedPaymentData(PersonalDataStore):
         self._accounts = accounts
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """Anybody can enter another person's IBAN, and a suggestion by amount is a guess, so neither counts.
-        For the holder of a link, nor does their name."""
+        """Export the transfers that can be reliably attributed to the person.
+
+        An entered IBAN may be someone else's and a match by amount is a guess, so neither counts. A match by
+        name does not count for a person identified only by a link.
+        """
         if not any(
             registration.has_price()
             for presence in subject.presences
@@ -165,8 +171,10 @@ class UnmatchedPaymentData(PersonalDataStore):
                 )  # fmt: skip
 
     async def erase(self, subject: DataSubject) -> None:
-        """A suggested one is encrypted with the person's key already. The amount stays for the organizer to
-        decide on."""
+        """Encrypt transfers from the person's accounts with their key, as suggested transfers already are.
+
+        The amount stays for the organizer to decide on.
+        """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
         keys = sorted({key for presence in subject.presences for key in presence.keys})
         for record, payer in await self._questions.with_payers(subject.organizer) if ibans else ():
@@ -175,7 +183,7 @@ class UnmatchedPaymentData(PersonalDataStore):
 
 
 class UnaccountedPaymentData(PersonalDataStore):
-    """An online payment without a registration is a person's if the provider has their address for it."""
+    """Online payments without a registration for which the provider has the person's e-mail address."""
 
     kinds = ("unaccounted_payment",)
 
@@ -191,7 +199,10 @@ class UnaccountedPaymentData(PersonalDataStore):
             )
 
     async def erase(self, subject: DataSubject) -> None:
-        """The amount and the provider's id stay for the organizer to decide on."""
+        """Remove the payer's name and address.
+
+        The amount and the provider's id stay for the organizer to decide on.
+        """
         while payments := await self._find(subject):
             for record, listed in payments:
                 record.value.listed = replace(listed, payer_name="", payer_email="")
@@ -229,14 +240,16 @@ def _payments(presence: Presence) -> Iterator[KeptPayment]:
 
 
 def _is_typed(payment: KeptPayment) -> bool:
-    """Whether an organizer chose the reference, so that it may have a name."""
+    """Return whether an organizer entered the reference, which may then contain a name."""
     reference = payment.reference
     is_generated = is_imported_reference(reference) or _GENERATED_ID.fullmatch(reference)
     return bool(reference) and not is_generated and payment.source is not MoneySource.PROVIDER
 
 
 def _is_for(subject: DataSubject, question: UnmatchedPayment) -> bool:
-    """Whether it names one of the person's orders, or was suggested while they held the registration."""
+    """Return whether the transfer names one of the person's orders, or was suggested while they held the
+    registration.
+    """
     if question.orders:
         return any(not presence.orders.isdisjoint(question.orders) for presence in subject.presences)
     return any(not presence.keys.isdisjoint(question.keys) for presence in subject.presences)

@@ -18,7 +18,10 @@ from veltrix.records.refund_accounts import RefundAccountStore
 def bank_records(
     documents: Documents, queries: Queries, vault: Vault, signer: Signer, entropy: Entropy
 ) -> list[PersonalRecords[Any]]:
-    """Files come first, because a returned account is stored with the key of its entry in a file."""
+    """Return the record kinds with bank details.
+
+    Refund files come first, because a returned account is stored with the key of its entry in a file.
+    """
     return [
         RefundFileStore(documents, signer, entropy).personal,
         *RefundAccountStore(documents, vault, signer, entropy).personal,

@@ -1,4 +1,6 @@
-"""Pauses the sales of events with a payment whose order a restore has lost, because its seats look free."""
+"""Pauses an event's sales when a payment arrives for an order that was lost in a restore, because the
+seats of that order appear to be free.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from veltrix.web.problems import Problem
 
 @dataclass(frozen=True)
 class SalesPauses:
-    """For checkouts that are paid after `veltrix restore`, which pauses for the earlier ones."""
+    """Handles checkouts that are paid after `veltrix restore`; that command handles the earlier ones."""
 
     queries: Queries
     event_cache: EventCache
@@ -27,7 +29,7 @@ class SalesPauses:
     restores: RestoreStore
 
     async def pause_for(self, organizer: str, payment: KnownPayment, event_id: str) -> None:
-        """Raises `Problem` if it must be repeated."""
+        """Close all open events that the payment may be for. Raises `Problem` if the call must be retried."""
         if (restore := await self.restores.last()) is None:
             return
         pages = event_pages(self.queries, organizer, limits.PAGE_MAX_ROWS)

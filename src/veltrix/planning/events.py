@@ -1,4 +1,4 @@
-"""Takes the situation of an on-sale from an existing event."""
+"""Derives the inputs of an on-sale prediction from an existing event."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ _PERIODS_MAX: Final = 720
 
 
 def situation_of(view: EventView, people: int) -> Situation:
-    """Return the sale of an event's free seats to so many people, who come at once."""
+    """Describe a sale of the event's free seats to `people` buyers who all arrive at once."""
     spec = view.event.spec
-    tickets = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
+    ticket_types = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
     free, seats = {pool.key: pool.free for pool in view.pools}, 0
-    for ticket in sorted(tickets, key=lambda ticket: len(ticket.pools)):
+    for ticket in sorted(ticket_types, key=lambda ticket: len(ticket.pools)):
         available = max(0, min((free[pool] for pool in ticket.pools), default=0))
         seats += available
         for pool in ticket.pools:
             free[pool] -= available
     payment = Payment.FREE
-    if any(ticket.price_minor for ticket in tickets):
+    if any(ticket.price_minor for ticket in ticket_types):
         payment = Payment.ONLINE if spec.payment and spec.payment.online else Payment.LATER
     situation = Situation(
         people=people,
@@ -41,8 +41,8 @@ def situation_of(view: EventView, people: int) -> Situation:
     )
     if spec.payment and spec.payment.online:
         situation = replace(situation, hold_s=60.0 * spec.payment.online.minutes)
-    most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
-    return replace(situation, seats_per_order=min(situation.seats_per_order, most))
+    max_per_order = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    return replace(situation, seats_per_order=min(situation.seats_per_order, max_per_order))
 
 
 def _draw_state(event: Event) -> DrawState:
@@ -52,9 +52,10 @@ def _draw_state(event: Event) -> DrawState:
 
 
 async def arrival_at(queries: Queries, event: str) -> Arrival | None:
-    """Return how an earlier event's first registrations came in their busiest hour; None without any.
+    """Return the arrival pattern in the busiest hour of an event's first registrations, or None if it has
+    none.
 
-    People who got no registration have left no trace, and are assumed to have come in the same way.
+    Unsuccessful buyers are not recorded, and are assumed to follow the same pattern.
     """
     times_ms: list[int] = []
     async for page in registration_pages(queries, Filter(event)):

@@ -16,14 +16,14 @@ from veltrix.domain.mail.budget import UNLIMITED, MailBudget
 CLUSTER_PARTITIONS: Final = 12
 
 
-def _require(name: str, value: float, least: float, most: float = math.inf) -> None:
-    if not least <= value <= most or not math.isfinite(value):
-        allowed = f"{least:,} or more" if most == math.inf else f"{least:,} to {most:,}"
+def _require(name: str, value: float, minimum: float, most: float = math.inf) -> None:
+    if not minimum <= value <= most or not math.isfinite(value):
+        allowed = f"{minimum:,} or more" if most == math.inf else f"{minimum:,} to {most:,}"
         raise ValueError(f"{name} is {value:,}; use {allowed}")
 
 
 class Payment(StrEnum):
-    """`LATER` is at the door or by bank transfer."""
+    """How buyers pay. `LATER` means at the door or by bank transfer."""
 
     FREE = "free"
     LATER = "later"
@@ -48,7 +48,9 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """People arrive within so many seconds; with 0, at once. `weights` are those of equally long periods."""
+    """An arrival pattern over `within_s` seconds (0: all at once), split into equal periods with relative
+    `weights`.
+    """
 
     within_s: float = 0.0
     weights: tuple[float, ...] = (1.0,)
@@ -119,7 +121,7 @@ class Setup:
     has_cache: bool = False
     bandwidth_mbit: float = 1_000.0
     mails_per_s: float = 0.0
-    payments_per_s: float = limits.PROVIDER_RATE_USED * limits.PROVIDER_RATE / 2  # a buyer needs two
+    payments_per_s: float = limits.PROVIDER_RATE_USED * limits.PROVIDER_RATE / 2  # 2 requests each
     has_generator: bool = False
     configured_payments_per_s: float = 10.0  # the constant of releases that did not store it
     mail_budget: MailBudget = UNLIMITED
@@ -240,7 +242,7 @@ class Recovery:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Calibration:
-    """What `veltrix plan` found out about an installation. It holds for one `version` on one `machine`."""
+    """The measurements of `veltrix plan`, valid for one `version` on one `machine`."""
 
     version: str
     machine: str

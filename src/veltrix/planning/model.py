@@ -24,8 +24,8 @@ from veltrix.ports.payment_provider import RateLimit
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
 _TICKS: Final = 400
 _TICKS_PER_S_MAX: Final = 20
-_PEOPLE_FOR_ALL_FORMS: Final = 250  # so many ask for an event's form in all languages and quantities
-_ORDERS_TOGETHER: Final = 50  # an HTTP process starts so many at once: commands/intake.py
+_PEOPLE_FOR_ALL_FORMS: Final = 250  # visitors needed to request a form in all languages and quantities
+_ORDERS_TOGETHER: Final = 50  # started together by one HTTP process: commands/intake.py
 _MAILS_SHARE: Final = 0.5  # of the time, when mails and requests compete
 PROVIDER_LATENCY_S: Final = 0.3
 _PAYMENT_FSYNCS: Final = 10  # a worker waits for seven commits, and for about half of the one before each
@@ -36,7 +36,7 @@ Load = dict[Resource, float]
 
 
 class Request(Enum):
-    """The impatient `RELOAD` the first page, and later the one that tells them that they came too late."""
+    """A kind of browser request. Some visitors reload the first page, and later the sold-out page."""
 
     PAGE = auto()
     SOLD_OUT_PAGE = auto()
@@ -60,7 +60,7 @@ _IF_SOLD_OUT: Final = {
     Request.FORM: Request.SOLD_OUT_FORM,
 }
 _RANKS: Final = {Request.ORDER: 1, Request.PAGE: 2}
-"""All other requests come first."""
+"""Queue ranks. Lower ranks are served first, and unlisted requests have rank 0."""
 
 
 class Group(NamedTuple):
@@ -231,7 +231,7 @@ class _Backlog:
         return self._budget.due_ms((), Priority.TICKET, 0, ahead)
 
     def work(self, used: Load, tick_s: float) -> None:
-        """Take what a tick's work needs."""
+        """Process one tick of the backlog, and add its resource use to `used`."""
         if self._open and self._each_s:
             count = min(self._open, tick_s / self._each_s, _room(self._load, used, tick_s))
             _spend(used, self._load, count)
@@ -330,19 +330,19 @@ class _Run:
             self._queue.append(Group(request, people, due_s))
 
     def _serve(self) -> Load:
-        """Work for a tick, and return what that took."""
+        """Serve requests for one tick, and return the resources used."""
         used = dict.fromkeys(Resource, 0.0)
         self._payments.work(used, self._tick_s)
         if self._rush_s >= self._mail_delay_s:
             self._mails.work(used, self._tick_s * _MAILS_SHARE)
         blocked: set[Request] = set()
         while group := self._queue.first(blocked):
-            request, most = self._decide(group.request)
+            request, max_people = self._decide(group.request)
             room = _room(self._loads[request], used, self._tick_s)
             if room < _NOBODY:
                 blocked.add(group.request)
                 continue
-            served = min(group.people, most, room)
+            served = min(group.people, max_people, room)
             self._queue.remove(group.request, served)
             _spend(used, self._loads[request], served)
             self._advance(Group(request, served, group.due_s), self._start_s + max(used.values()))
@@ -355,7 +355,7 @@ class _Run:
         return used
 
     def _decide(self, request: Request) -> tuple[Request, float]:
-        """Return what becomes of a request now, and for how many people at most."""
+        """Return the request's variant given the remaining seats, and the most people that it applies to."""
         if request in _IF_SOLD_OUT and not self._free_orders + self._free_waitlist:
             return _IF_SOLD_OUT[request], math.inf
         if request is not Request.ORDER:
@@ -396,7 +396,7 @@ class _Run:
             self._join(Request.LAST_RELOAD, impatient, due_s)
 
     def _leave_page(self, people: float, due_s: float, now_s: float) -> None:
-        """A free event has its form on the first page."""
+        """Move people on to the form. A free event has its form on the first page."""
         if self._situation.payment is Payment.FREE:
             self._fill_in(people, due_s, now_s)
         else:

@@ -48,7 +48,7 @@ _REMEDIES: Final = {
 
 
 class _Runs(NamedTuple):
-    """The model at both ends of the range and between them, and what follows from that."""
+    """The fast, likely and slow simulations of one sale, with the resulting verdict."""
 
     fast: Outcome
     likely: Outcome
@@ -199,26 +199,42 @@ def _trouble(
     return None
 
 
-def _changes(situation: Situation, setup: Setup, calibration: Calibration, now: _Runs) -> tuple[Change, ...]:
+def _changes(
+    situation: Situation, setup: Setup, calibration: Calibration, baseline: _Runs
+) -> tuple[Change, ...]:
     """Return the changes with the best verdict: the trouble's remedy, then those that shorten the wait most.
 
-    None has a worse verdict than `now`. Mails that are merely slow come last.
+    None has a worse verdict than `baseline`. Mails that are merely slow come last.
     """
-    remedy, changes = _REMEDIES.get(now.trouble.kind) if now.trouble else None, []
-    for kind, value, changed in _alternatives(situation, setup, now):
+    remedy, changes = _REMEDIES.get(baseline.trouble.kind) if baseline.trouble else None, []
+    for kind, value, changed in _alternatives(situation, setup, baseline):
         sale = replace(situation, payment=Payment.LATER) if kind is ChangeKind.PAY_LATER else situation
-        then = _run(sale, changed, calibration)
-        before_s, after_s, worth_s = now.likely.longest_wait_s, then.likely.longest_wait_s, _WORTH_S
+        alternative = _run(sale, changed, calibration)
+        before_s, after_s, worth_s = (
+            baseline.likely.longest_wait_s,
+            alternative.likely.longest_wait_s,
+            _WORTH_S,
+        )
         if kind is ChangeKind.MAIL_LIMIT:
-            before_s, after_s = now.likely.mailed_s or 0.0, then.likely.mailed_s or 0.0
+            before_s, after_s = baseline.likely.mailed_s or 0.0, alternative.likely.mailed_s or 0.0
             worth_s = _MAILS_WORTH_S
         helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
             worth_s, _WORTH_SHARE * before_s
         )
-        if then.verdict.rank < now.verdict.rank or (helps and then.verdict is now.verdict):
+        if alternative.verdict.rank < baseline.verdict.rank or (
+            helps and alternative.verdict is baseline.verdict
+        ):
             processes = changed.http_processes if kind is ChangeKind.CORES else None
             changes.append(
-                Change(kind, value, processes, then.verdict, before_s, after_s, _series(then.likely))
+                Change(
+                    kind,
+                    value,
+                    processes,
+                    alternative.verdict,
+                    before_s,
+                    after_s,
+                    _series(alternative.likely),
+                )
             )
     changes.sort(
         key=lambda change: (change.kind is not remedy, change.verdict.rank, change.after_s - change.before_s)
@@ -228,42 +244,48 @@ def _changes(situation: Situation, setup: Setup, calibration: Calibration, now: 
 
 
 def _as_entries(situation: Situation) -> Situation:
-    """An entry costs about as much as joining a waitlist: two requests to decide, a mail, and no payment."""
+    """Model a draw as a sale with only a waitlist, because the costs are similar: two decisions, a mail,
+    and no payment.
+    """
     payment = Payment.LATER if situation.payment is Payment.ONLINE else situation.payment
     entries = min(situation.people, limits.DRAW_ENTRIES_MAX * situation.events)
     return replace(situation, seats=0, waitlist=entries, payment=payment)
 
 
-def _with_draw(situation: Situation, setup: Setup, calibration: Calibration, now: _Runs) -> WithDraw | None:
+def _with_draw(
+    situation: Situation, setup: Setup, calibration: Calibration, baseline: _Runs
+) -> WithDraw | None:
     """Return a draw's effect if the sale is a race that most people lose, and a draw has room for all."""
-    sold_out_s, most = now.likely.sold_out_s, limits.DRAW_ENTRIES_MAX * situation.events
+    sold_out_s, max_entries = baseline.likely.sold_out_s, limits.DRAW_ENTRIES_MAX * situation.events
     is_race = sold_out_s is not None and sold_out_s <= limits.PLAN_DRAW_SOLD_OUT_S
-    is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= most
+    is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
     if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
         return None
-    then = _run(replace(_as_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
+    alternative = _run(replace(_as_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
     return (
-        WithDraw(then.verdict, then.likely.longest_wait_s) if then.verdict.rank <= now.verdict.rank else None
+        WithDraw(alternative.verdict, alternative.likely.longest_wait_s)
+        if alternative.verdict.rank <= baseline.verdict.rank
+        else None
     )
 
 
 def _alternatives(
-    situation: Situation, setup: Setup, now: _Runs
+    situation: Situation, setup: Setup, baseline: _Runs
 ) -> Iterator[tuple[ChangeKind, int | None, Setup]]:
-    if now.memory_bytes.high > setup.memory_bytes:
-        enough = math.ceil(now.memory_bytes.high / _GIB) * _GIB
+    if baseline.memory_bytes.high > setup.memory_bytes:
+        enough = math.ceil(baseline.memory_bytes.high / _GIB) * _GIB
         yield ChangeKind.MEMORY, enough, replace(setup, memory_bytes=enough)
-    if now.slow.late_payments or now.slow.waits_s[WaitKind.PAYMENT] > max(
-        limits.PLAN_SLOW_S, now.slow.longest_wait_s
+    if baseline.slow.late_payments or baseline.slow.waits_s[WaitKind.PAYMENT] > max(
+        limits.PLAN_SLOW_S, baseline.slow.longest_wait_s
     ):
         yield ChangeKind.PAY_LATER, None, setup
     if setup.mails_per_s or setup.mail_budget:
-        mails = now.slow.seated + now.slow.waitlisted
+        mails = baseline.slow.seated + baseline.slow.waitlisted
         per_s = math.ceil(max(10 * setup.mails_per_s, 2 * mails / limits.PLAN_SLOW_S))
         yield ChangeKind.MAIL_LIMIT, per_s, replace(setup, mails_per_s=per_s, mail_budget=UNLIMITED)
     if setup.http_processes != (processes := min(max(1, 2 * setup.http_processes), setup.cores)):
         yield ChangeKind.PROCESSES, processes, replace(setup, http_processes=processes)
-    if not now.slow.has_queue:
+    if not baseline.slow.has_queue:
         return
     if setup.tls is Tls.RSA:
         yield ChangeKind.ECDSA, None, replace(setup, tls=Tls.ECDSA)

@@ -1,5 +1,7 @@
-"""A prediction, as data: the command line and the console find their own words. Times count from the start
-of the on-sale."""
+"""The result types of an on-sale prediction, which the command line and the console format.
+
+Times are relative to the start of the on-sale.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +71,7 @@ class TroubleKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """Why it may not hold, for this `share` of the people. There is room for about `people`."""
+    """A predicted overload that affects `share` of the buyers. `people` is the estimated capacity."""
 
     kind: TroubleKind
     share: float
@@ -131,7 +133,9 @@ class WithDraw:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Prediction:
-    """`sold_out_s` is None if seats remain or are drawn, `paid_s` without online payments, `mailed_s` without
+    """The predicted outcome of an on-sale.
+
+    `sold_out_s` is None if seats remain or are drawn, `paid_s` without online payments, `mailed_s` without
     mails, and `with_draw` unless a draw is suggested.
 
     `longest_wait_s` ends with the answer, and `total_wait_s` with ticket and mail; `waits_for` names the

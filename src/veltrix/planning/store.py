@@ -19,7 +19,7 @@ _ID: Final = "current"
 
 
 def decode_calibration(content: bytes) -> Calibration | None:
-    """Return None if it is damaged, or has another release's format."""
+    """Decode a calibration. Return None if it is damaged or has another release's format."""
     try:
         return msgspec.json.decode(content, type=Calibration)
     except msgspec.DecodeError:
@@ -33,7 +33,7 @@ async def load_calibration(documents: Documents) -> Calibration | None:
 
 
 async def save_calibration(documents: Documents, calibration: Calibration) -> None:
-    """Replace the kept calibration. Of two concurrent ones, either stays."""
+    """Replace the stored calibration. Either of two concurrent writes may win."""
     content = msgspec.json.encode(calibration)
     if existing := await documents.document(_NO_ORGANIZER, KIND, _ID):
         await documents.change(replace(existing, content=content))

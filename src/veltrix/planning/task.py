@@ -1,4 +1,4 @@
-"""A prediction as an isolated task: the longest would stall an event loop for a second."""
+"""Runs a prediction in an isolated process, because it could block the event loop for a second."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _LIMITS: Final = Limits(
 async def predict_isolated(
     isolation: Isolation, situation: Situation, calibration: Calibration
 ) -> Prediction:
-    """Raises `TaskFailed`."""
+    """Run `predict` in an isolated process. Raises `TaskFailed`."""
 
     async def content() -> AsyncIterator[bytes]:
         yield msgspec.json.encode((situation, calibration))

@@ -1,4 +1,4 @@
-"""The store of organizers' API keys. It has only their hashes, and only registration uses it."""
+"""The store of organizers' API keys. It holds only hashes, and only the registration service uses it."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ class Scope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ApiKey:
-    """A key as it is stored. `secret_hash` is SHA-256 of a secret of 256 random bits, in hex.
+    """A stored API key. `secret_hash` is the hex SHA-256 of a 256-bit random secret.
 
-    Members who use the console have one that is not stored. Only theirs may be limited to `events`; empty is
-    all.
+    Console members get a key that is not stored. Only those keys can be limited to `events`; empty means all
+    events.
     """
 
     id: str
@@ -42,7 +42,7 @@ class ApiKey:
         return self.id.startswith(MEMBER_PREFIX)
 
     def sees(self, event: str) -> bool:
-        """Whether an event of the organizer exists for this key."""
+        """Return whether this key may access the given event of its organizer."""
         return not self.events or event in self.events
 
 

@@ -1,4 +1,7 @@
-"""How an organizer looks on public pages and in mails. Registration stores it, and notification reads it."""
+"""An organizer's branding for public pages and mails.
+
+The registration service stores it, and the notification service reads it.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ class Branding:
     languages: tuple[str, ...] = ()
 
     def with_absolute_links(self, base_url: str) -> Branding:
-        """For mails."""
+        """Return a copy whose legal links are absolute URLs, as mails need."""
         imprint, privacy, terms = (
             absolute_link(link, base_url) for link in (self.imprint, self.privacy, self.terms)
         )

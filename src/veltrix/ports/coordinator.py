@@ -46,7 +46,9 @@ class Coordinator(Protocol):
         ...
 
     async def release(self, grant: Grant) -> None:
-        """Give it up, so that the next owner does not wait for the lease to end; safe to call twice."""
+        """Release the grant, so that the next owner need not wait for the lease to expire; safe to call
+        twice.
+        """
         ...
 
     async def verify(self, term: Term) -> None:
@@ -60,5 +62,5 @@ class Coordinator(Protocol):
         ...
 
     async def close(self) -> None:
-        """Give everything up; safe to call twice."""
+        """Release all grants; safe to call twice."""
         ...

@@ -34,13 +34,15 @@ class Document:
     version: int = 1
 
     def __reduce__(self) -> tuple[type[Document], tuple[object, ...]]:
-        """Each write goes to another process, and the default for frozen dataclasses is slow."""
+        """Pickle by field values: each write goes to another process, and the default for frozen
+        dataclasses is slow.
+        """
         return Document, tuple(getattr(self, name) for name in self.__match_args__)
 
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """An organizer's documents of one kind, those of an event or about something only, if given.
+    """A filter for an organizer's documents of one kind, optionally narrowed by `event` or `about`.
 
     `before` is the time and id of the last document of the previous page.
     """
@@ -60,7 +62,7 @@ class Documents(Protocol):
         ...
 
     async def change(self, document: Document) -> bool:
-        """Replace a document that still has this version, and count the version up; else do nothing.
+        """Replace a document that still has this version, and increment the version; else do nothing.
 
         Its creation time, event and `about` stay. Of several callers with the same version, one gets True.
         """
@@ -71,15 +73,15 @@ class Documents(Protocol):
         ...
 
     async def documents(self, selection: Selection, limit: int) -> list[Document]:
-        """The newest documents of a selection, the newest first; of equally old ones the greatest id."""
+        """Return matching documents, by descending creation time and then descending id."""
         ...
 
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
-        """The newest document about each of these things, of those that have one."""
+        """Return the newest document for each `about` value that has one."""
         ...
 
     async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:
-        """All organizers' documents of a kind that are due, the longest first."""
+        """Return the due documents of a kind across all organizers, longest overdue first."""
         ...
 
     async def remove(self, organizer: str, kind: str, document: str) -> bool:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 
 class PortError(Exception):
-    """The outside world refused or failed to do something."""
+    """Base class for refusals and failures of an external system."""
 
 
 class Unavailable(PortError):
-    """It certainly did not happen, and may be tried again."""
+    """The operation certainly had no effect, and may be retried."""
 
 
 class OutcomeUnknown(PortError):
-    """It may or may not have happened. Read the state back, fenced, before going on."""
+    """The operation may have taken effect. Read the state back, with fencing, before continuing."""
 
 
 class Fenced(PortError):
@@ -20,7 +20,7 @@ class Fenced(PortError):
 
 
 class Rejected(PortError):
-    """It can never happen as requested, because of a constraint, a size or a format."""
+    """The operation can never succeed as requested, because of a constraint, a size or a format."""
 
 
 class Mismatch(PortError):
@@ -28,11 +28,16 @@ class Mismatch(PortError):
 
 
 class TermsBehind(Mismatch):
-    """The ledger knows a greater term than the coordinator ever granted, because that was restored from an
-    older state. New grants would be fenced. It is tried again, because the remedy (a greater epoch) needs no
-    restart."""
+    """The ledger has a greater term than the coordinator ever granted, because the coordinator was restored
+    from an older state.
+
+    New grants would be fenced. Callers retry, because the remedy (a greater epoch) needs no restart.
+    """
 
 
 class LogBehind(Mismatch):
-    """The log ends before the last decision in the ledger. It was restored from an older state, or an
-    isolated old leader answers. It is tried again, because the latter passes."""
+    """The log ends before the ledger's last decision: the log was restored from an older state, or an
+    isolated former leader responded.
+
+    Callers retry, because the second cause is temporary.
+    """

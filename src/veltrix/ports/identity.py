@@ -1,4 +1,4 @@
-"""An identity provider: a service that knows who somebody is (OpenID Connect)."""
+"""The interface to an OpenID Connect identity provider."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What belongs to one attempt to sign in. The texts are random; `back_url` is where the provider sends
-    the browser."""
+    """The parameters of one sign-in attempt. `back_url` is the redirect URL; the other values are random."""
 
     back_url: str
     state: str
@@ -28,12 +27,14 @@ class Request:
 
 
 class IdentityProvider(Protocol):
-    """A provider. Methods raise `Unavailable` if it does not answer, and `Rejected` for an answer that proves
-    nothing."""
+    """An identity provider.
+
+    Methods raise `Unavailable` if it does not respond, and `Rejected` for an invalid response.
+    """
 
     @property
     def name(self) -> str:
-        """Its name, as people know it."""
+        """The provider's display name."""
         ...
 
     async def address(self, request: Request) -> str:
@@ -41,7 +42,7 @@ class IdentityProvider(Protocol):
         ...
 
     async def identity(self, request: Request, code: str) -> Identity:
-        """Whose account the code stands for that the browser brought back."""
+        """Exchange an authorization code for the user's identity."""
         ...
 
     async def close(self) -> None:

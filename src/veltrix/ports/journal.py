@@ -1,7 +1,8 @@
-"""The stored journal: an append-only index of the rows of all facts, by organizer, order and event.
+"""The store of the accounting journal: an append-only index of charges and money movements by organizer,
+order and event.
 
-Facts are the source of truth, so the store can be emptied and filled again (`journal/journal.py`). It holds
-no personal data.
+Rows are derived from the ledger's facts, so the store can be rebuilt (`journal/journal.py`). It holds no
+personal data.
 """
 
 from __future__ import annotations
@@ -74,7 +75,10 @@ class MonthFilter:
 
 
 class Cursor(NamedTuple):
-    """The last fact of a partition that is in the store. `mark` tells it from another one with its number."""
+    """The last stored fact of a partition.
+
+    `mark` distinguishes it from a different fact with the same number.
+    """
 
     seq: int = 0
     mark: str = ""
@@ -95,7 +99,7 @@ class JournalStore(Protocol):
     """Every write is one transaction, and durable when it returns."""
 
     async def cursors(self) -> Mapping[int, Cursor]:
-        """By partition. One that is missing is at `Cursor()`."""
+        """Return the cursors by partition. A missing partition is at `Cursor()`."""
         ...
 
     async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
@@ -111,19 +115,19 @@ class JournalStore(Protocol):
         ...
 
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
-        """Rows with a greater position, by position."""
+        """Return the matching rows after `after`, in ascending position."""
         ...
 
     async def cash_rows(
         self, selection: MonthFilter, before: CashPosition | None, limit: int
     ) -> list[JournalRow]:
-        """Entries that move real money and have a lesser position, the greatest first."""
+        """Return the entries before `before` that move real money, in descending position."""
         ...
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
-        """By event and currency. The month limits only what was received, returned and withdrawn.
+        """Return totals by event and currency, at a cost independent of the number of rows.
 
-        The cost does not grow with the number of rows.
+        The month filter applies only to the received, returned and withdrawn amounts.
         """
         ...
 

@@ -1,4 +1,7 @@
-"""The ledger as processing writes it: one fenced transaction for each batch."""
+"""The write interface of the ledger, the database of decisions and current state.
+
+The processing service commits each batch in one fenced transaction. In stored names, `seat` means a ticket.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ MOVING = "moving:"
 process takes a partition."""
 
 ADDON_WAITING: Final = "addon_waiting"
-"""The status of a seat's row while it is an add-on that waits for its place, and its ticket has a seat."""
+"""The row status of a waitlisted add-on whose main ticket has a seat."""
 
 _ACTIVE_ADDONS: Final = frozenset({AddOnStatus.GIVEN, AddOnStatus.HELD, AddOnStatus.WAITING})
 
@@ -110,8 +113,9 @@ class Loaded:
     seat_owners: dict[tuple[str, int], str | None] = field(default_factory=dict)
 
     def fill_events(self) -> None:
-        """Copy registrations, people and seat owners into the states of their events, where `decide` reads
-        them."""
+        """Copy registrations, people and ticket owners into their events' states, where `decide` reads
+        them.
+        """
         events = self.events
         if not events:
             return
@@ -119,14 +123,14 @@ class Loaded:
             event = None if registration is None else events.get(registration.event)
             if event is not None and registration is not None:
                 event.registrations[registration.id] = registration
-        for (event_id, person), has in self.people.items():
+        for (event_id, person), person_state in self.people.items():
             event = events.get(event_id)
             if event is not None:
-                event.people[person] = has
-        for (event_id, seat), owner in self.seat_owners.items():
+                event.people[person] = person_state
+        for (event_id, ticket_number), owner in self.seat_owners.items():
             event = events.get(event_id)
             if event is not None:
-                event.seat_owners[seat] = owner
+                event.seat_owners[ticket_number] = owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,15 +149,18 @@ class Due:
 SEAT_STATUSES: Final = {status: status.value for status in RegistrationStatus} | {
     RegistrationStatus.ENTERED: RegistrationStatus.WAITLISTED.value
 }
-"""The status of a seat's row, by its registration's. The rows of entries wait from the start: a draw would
-otherwise change them in random order, and write a page for each."""
+"""The status of a ticket's row, by registration status.
+
+Draw entries are stored as waitlisted from the start: a draw would otherwise update them in random order and
+write a database page for each.
+"""
 
 
 def seat_status(registration: Registration, ticket: Ticket) -> str:
-    """The status of a seat's row. Seats take a place if it is `held` or `confirmed`.
+    """Return the status of a ticket's row. Only `held` and `confirmed` tickets use capacity.
 
-    It follows the registration's, unless the seat has its own: `passed_on`, `cancelled`, `addon_waiting`,
-    `held` for an unpaid add-on, or why an add-on has no place, such as `full`.
+    The status is the registration's, unless the ticket has its own: `passed_on`, `cancelled`,
+    `addon_waiting`, `held` for an unpaid add-on, or the reason why an add-on was not granted, such as `full`.
     """
     addon = ticket.addon
     if not ticket.active:
@@ -169,7 +176,7 @@ def seat_status(registration: Registration, ticket: Ticket) -> str:
 
 
 def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str]]:
-    """(event, keyed hash, registration) of each attendee with an own address, by which they are found."""
+    """Return (event, keyed hash, registration) index rows for attendees with their own e-mail address."""
     return [
         (registration.event, ticket.person, registration.id)
         for registration in registrations
@@ -179,10 +186,10 @@ def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str
 
 
 def spots_of(changes: Changes) -> list[tuple[str, str | None, int]]:
-    """(event, occupied spot, number) of the batch's seats in events with a seating plan.
+    """Return (event, occupied seat, ticket number) for the batch's tickets in events with a seating plan.
 
-    A ledger deletes the rows of all these seats, and then inserts those with a spot. The rows follow from the
-    tickets and not from the decider's own list, so that their primary key checks the decider.
+    A ledger deletes the rows of all these tickets, then inserts those with a seat. The rows are derived from
+    the tickets, not from the decider's own list, so that the primary key is an independent check.
     """
     events = {row.event.id for row in changes.events if row.event.spec.hall is not None}
     return [
@@ -217,9 +224,11 @@ class Ledger(Protocol):
         ...
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
-        """Everything that a batch needs. An event includes its pools, its counters, its whole waitlist, all
-        registrations that wait for add-ons, `unpaid`, its taken spots, and the entries of a pending draw; a
-        seat includes the registration of its owner."""
+        """Load the state that a batch needs.
+
+        An event includes its pools, counters, whole waitlist, registrations that wait for add-ons, `unpaid`,
+        occupied seats, and the entries of a pending draw. A ticket includes its registration.
+        """
         ...
 
     async def commit(self, changes: Changes) -> None:
@@ -270,8 +279,10 @@ class Ledger(Protocol):
         ...
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
-        """Holds whose registration last changed after this log time, by deadline. If log time was ahead, they
-        were made meanwhile."""
+        """Return the holds whose registration last changed after this log time, by deadline.
+
+        These are the holds created while log time was ahead.
+        """
         ...
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:

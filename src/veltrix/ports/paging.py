@@ -49,7 +49,10 @@ def all_events(queries: Queries, organizer: str) -> AsyncIterator[EventView]:
 def registration_pages(
     queries: Queries, wanted: Filter, size: int | None = None, after_arrival: int = -1
 ) -> AsyncIterator[list[Registration]]:
-    """By arrival. A running draw changes that order; `scan_registrations` allows for it."""
+    """Yield pages of registrations in arrival order.
+
+    A running draw changes that order, which `scan_registrations` handles.
+    """
     return read_pages(partial(queries.registrations, wanted), after_arrival, lambda row: row.arrival, size)
 
 

@@ -1,7 +1,7 @@
-"""What a payment provider's books say: its balance, transactions, payouts and payments.
+"""Read access to a payment provider's accounting data: balance, transactions, payouts and payments.
 
-Lists come in pages, the newest first. `after` is what the page before returned, and empty for the first one;
-the last page returns an empty one.
+Lists are paginated, newest first. `after` is the cursor from the previous page. It is empty when requesting
+the first page, and in the last page.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class PaymentBooks(Protocol):
     read them."""
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
-        """The payouts."""
+        """Return a page of the account's payouts."""
         ...
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
@@ -79,7 +79,10 @@ class PaymentBooks(Protocol):
         ...
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
-        """What an itemized payout consists of. Its amount is their sum less their fees."""
+        """Return a page of an itemized payout's transactions.
+
+        The payout's amount is their sum minus their fees.
+        """
         ...
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
@@ -93,7 +96,9 @@ class PaymentBooks(Protocol):
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
-        """The payments that were begun in this time and made, also those that are not ours."""
+        """Return a page of the paid payments that were started in this period, including those not created
+        by Veltrix.
+        """
         ...
 
 

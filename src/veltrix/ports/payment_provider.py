@@ -1,6 +1,7 @@
-"""A payment provider: a service with a page of its own where people pay.
+"""The interface to a payment provider with a hosted checkout page.
 
-What `look` says is the truth. Notices from the provider and the browser's return only say when to look.
+Only `look` is authoritative for a payment's state. The provider's webhooks (called notices here) and the
+browser's return merely trigger a call to it.
 """
 
 from __future__ import annotations
@@ -23,12 +24,15 @@ class RateLimit:
 
     @property
     def buyers_per_s(self) -> float:
-        """One request opens a buyer's checkout, and one to another endpoint confirms the payment."""
+        """The sustainable rate of buyers.
+
+        Each needs two requests to different endpoints: checkout and confirmation.
+        """
         return limits.PROVIDER_RATE_USED * min(self.endpoint, self.total / 2)
 
 
 class TooManyRequests(Unavailable):
-    """The provider takes only so many requests a second from an account. Nothing happened."""
+    """The account's rate limit was exceeded. The request had no effect."""
 
 
 class RefundPostponed(Unavailable):
@@ -237,7 +241,7 @@ class PaymentProvider(Protocol):
         ...
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """The payment with this id of the provider's."""
+        """Fetch a payment's current state by the provider's id."""
         ...
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
@@ -245,7 +249,7 @@ class PaymentProvider(Protocol):
         ...
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Give money back the way it came."""
+        """Refund money to the original payment method."""
         ...
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
@@ -257,20 +261,26 @@ class PaymentProvider(Protocol):
         ...
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """Whose key this is. Raises `Rejected` if it is not valid or may not do what is needed, such as
-        refunds. No money moves."""
+        """Validate the API key and describe its account, without moving money.
+
+        Raises `Rejected` if the key is invalid or lacks a needed permission, such as refunds.
+        """
         ...
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
     ) -> str | None:
-        """Our id of the payment that a notice is about; None if it is about nothing of ours. Raises
-        `Rejected` if the provider did not send it."""
+        """Verify a webhook and return our id of its payment, or None if the payment is not ours.
+
+        Raises `Rejected` if the provider did not send the webhook.
+        """
         ...
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """What the provider has set up for notices to this URL; None if nothing. Raises `Rejected` if the key
-        may not read it."""
+        """Return the provider's webhook configuration for this URL, if any.
+
+        Raises `Rejected` if the key may not read it.
+        """
         ...
 
     async def close_connections(self) -> None:

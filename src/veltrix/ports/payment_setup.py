@@ -40,11 +40,16 @@ class Permission(StrEnum):
 
 class PaymentSetup(Protocol):
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
-        """Raises `Rejected` if the permission is missing. Nothing changes at the provider."""
+        """Check a permission without changing anything at the provider.
+
+        Raises `Rejected` if it is missing.
+        """
         ...
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
-        """The new webhook's signing secret. Empty if the provider needs none, or has one for this URL."""
+        """Register a webhook and return its signing secret, or "" if the provider needs none or already
+        has a webhook for this URL.
+        """
         ...
 
     def intercepted(self, interceptor: Interceptor) -> Self:
@@ -66,7 +71,7 @@ class WithoutSetup:
 
 
 async def is_permitted(provider: PaymentSetup, account: ProviderAccount, permission: Permission) -> bool:
-    """Only a refusal speaks against the key, not an outage."""
+    """Return False only if the provider denies the permission. An outage counts as permitted."""
     try:
         with suppress(Unavailable, OutcomeUnknown):
             await provider.probe(account, permission)

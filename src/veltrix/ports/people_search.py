@@ -1,4 +1,8 @@
-"""Finds people of an event by any part of a name, address or answer."""
+"""The interface to the in-memory index that searches an event's registrations by name, address or answer, and
+computes totals for reports.
+
+`category` fields hold the key of a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +104,7 @@ class PeopleFound:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """How an event is doing. `counted` has a count by key for each of `COUNTED`, `hours` the registrations by
+    """An event's statistics. `counted` has a count by key for each of `COUNTED`, `hours` the registrations by
     the hour in which they came, counted from 1970, and `tickets` how many tickets these have now.
 
     `registrations` are counted by status, `taken`, `waiting` and `checked_in` tickets by category, `payments`
@@ -131,7 +135,9 @@ class Totals:
 
 @dataclass(slots=True)
 class Standing:
-    """How many have a place, how many of these did not pay yet or only hold it, and how many wait for one."""
+    """Counts of people: with a seat (`places`), of those still `unpaid` or only held, and `waiting` for a
+    seat.
+    """
 
     places: int = 0
     unpaid: int = 0
@@ -140,8 +146,10 @@ class Standing:
 
 @dataclass(slots=True)
 class Sales(Standing):
-    """Tickets of a category or a day. `returned` were given back, and those with a place cost `amount_minor`
-    together."""
+    """The sales of a ticket type or day.
+
+    `returned` counts returned tickets, and `amount_minor` is the total price of those with a seat.
+    """
 
     returned: int = 0
     amount_minor: int = 0
@@ -260,9 +268,9 @@ class PeopleSearch(Protocol):
         ...
 
     async def guest_list(self, event: str) -> GuestList:
-        """Raises `Unavailable`."""
+        """Return who is registered for an event. Raises `Unavailable`."""
         ...
 
     async def close(self) -> None:
-        """Forget everything; safe to call twice."""
+        """Discard the index; safe to call twice."""
         ...

@@ -1,4 +1,7 @@
-"""Reads of the ledger, for answers to requests and for notices."""
+"""Read-only queries on the ledger, the database of events, registrations and decisions.
+
+A pool is a capacity that ticket types draw from; `category` fields hold the key of a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -89,7 +92,7 @@ class Filter:
     def reads_seats(self) -> bool:
         """Whether there are conditions on more than the status and the contact."""
         conditions = (self.guest, self.payments, self.category, self.addon, self.checked_in)
-        return self.waiting_addons or any(each is not None for each in conditions)
+        return self.waiting_addons or any(condition is not None for condition in conditions)
 
     def matches(self, registration: Registration) -> bool:
         """Whether a registration of the event meets the conditions."""
@@ -99,8 +102,14 @@ class Filter:
             and (self.person is None or registration.person == self.person)
             and (self.guest is None or any(ticket.person == self.guest for ticket in registration.seats))
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
-            and (self.category is None or self.category in [s.category for s in registration.active_seats()])
-            and (self.addon is None or self.addon in [s.category for s in registration.active_seats()])
+            and (
+                self.category is None
+                or self.category in [ticket.category for ticket in registration.active_seats()]
+            )
+            and (
+                self.addon is None
+                or self.addon in [ticket.category for ticket in registration.active_seats()]
+            )
             and (self.checked_in is None or self.checked_in == registration.checked_in())
             and (not self.waiting_addons or (registration.status in SEATED and registration.waits()))
         )
@@ -127,7 +136,7 @@ class Queries(Protocol):
         ...
 
     async def organizers(self, limit: int) -> list[str]:
-        """Those that have events, by name."""
+        """Return the organizers that have events, ordered by name."""
         ...
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
@@ -135,11 +144,11 @@ class Queries(Protocol):
         ...
 
     async def event_ids(self, organizer: str) -> list[str]:
-        """The ids of all events of an organizer, in order. Much faster than to read them."""
+        """Return the sorted ids of an organizer's events; much faster than reading the events."""
         ...
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        """One registration. A deleted one only if it is wanted."""
+        """Return a registration by id. Deleted registrations are returned only with `deleted`."""
         ...
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
@@ -152,7 +161,7 @@ class Queries(Protocol):
         ...
 
     async def taken_spots(self, event: str) -> dict[str, int]:
-        """The number of the ticket on each taken spot of the event's seating plan."""
+        """Return the ticket number for each occupied seat of the event's seating plan."""
         ...
 
     async def waiting_ahead(self, registration: Registration) -> int:
@@ -160,9 +169,11 @@ class Queries(Protocol):
         ...
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
-        """By the id of a registration, the id of an active one of the same contact in the same event that
-        arrived before it. Those without one are missing. Only `limits.EARLIER_SCANNED` requests of each
-        contact are looked at."""
+        """Map each registration's id to that of an earlier active registration of the same contact and event,
+        if there is one.
+
+        At most `limits.EARLIER_SCANNED` requests per contact are scanned.
+        """
         ...
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:

@@ -1,4 +1,4 @@
-"""What the registration service needs from outside."""
+"""The groups of ports (interfaces to external systems) that the registration service depends on."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class NotificationPorts:
     carried_out: ActionProgress
     mail_servers: MailServers
     mail_budget: MailBudget = UNLIMITED
-    """Of the deployment's own mail server."""
+    """The sending limit of the deployment's own mail server."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,9 +17,9 @@ class PoolNumbers(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """An event's pools, and the active seats of its held and confirmed registrations by category.
+    """An event's pools and, in `seats`, the number of active held or confirmed tickets per ticket type.
 
-    `pools_of` has the pools of each category.
+    `pools_of` lists each ticket type's pools.
     """
 
     event: str
@@ -30,8 +30,10 @@ class Balance:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """The last rows of a table for one partition: how many there are from number `first` to `last`, and the
-    next number in the partition's own row. With `count` 0 there are none."""
+    """A summary of a partition's latest rows in one table: `count` rows, numbered from `first` to `last`.
+
+    `following` is the next number according to the partition's own row.
+    """
 
     count: int
     first: int
@@ -40,7 +42,7 @@ class Run:
 
     @property
     def whole(self) -> bool:
-        """Whether no number is missing before the next one."""
+        """Whether the numbers have no gaps and end just before `following`."""
         return self.count == 0 or (
             self.last == self.following - 1 and self.count == self.last - self.first + 1
         )

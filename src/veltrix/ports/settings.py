@@ -34,10 +34,10 @@ class ClusterSettings(Protocol):
         ...
 
     async def set(self, document: SettingsDocument) -> None:
-        """Store it as the successor of the version before it.
+        """Store the document as the next version.
 
-        Raises `Rejected` if the current version is another one (nothing is changed), `Unavailable`, or
-        `OutcomeUnknown`: then check with `get`.
+        Raises `Rejected` if it does not directly follow the current version (nothing changes), `Unavailable`,
+        or `OutcomeUnknown`; after the latter, check with `get`.
         """
         ...
 

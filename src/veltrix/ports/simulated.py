@@ -1,6 +1,6 @@
 """Hooks for the simulator in production code: `buggify` and `sometimes`. In production they do nothing.
 
-`buggify(site)` asks whether to make trouble here that the contract allows, such as a delay or a small batch.
+`buggify(site)` asks whether to inject a fault that the contract allows, such as a delay or a small batch.
 `sometimes(mark)` records that a rare path was taken, so that a sweep can list those it never reached. Both
 cost a call and a comparison.
 """
@@ -34,7 +34,7 @@ SITES: Final[dict[str, str]] = {
     "provider.busy": "a payment provider that takes no more requests for now",
     "provider.lost": "a payment provider that fails after the work is done",
 }
-"""Every site, and the trouble it makes."""
+"""The fault injection sites, each with a description of its fault."""
 
 MARKS: Final[dict[str, str]] = {
     "processing.fenced": "an owner was fenced",
@@ -61,7 +61,7 @@ _sometimes: Callable[[str], None] | None = None
 
 
 def buggify(site: str) -> bool:
-    """Whether to make trouble here; False outside a simulation."""
+    """Return whether to inject a fault at this site; always False outside a simulation."""
     return _buggify is not None and _buggify(site)
 
 
@@ -71,7 +71,7 @@ def sometimes(mark: str) -> None:
         _sometimes(mark)
 
 
-def install(difficult: Callable[[str], bool] | None, happened: Callable[[str], None] | None) -> None:
-    """Use these functions from now on; None for production behaviour."""
+def install(should_inject: Callable[[str], bool] | None, record_mark: Callable[[str], None] | None) -> None:
+    """Install the simulator's hooks; pass None to restore production behaviour."""
     global _buggify, _sometimes
-    _buggify, _sometimes = difficult, happened
+    _buggify, _sometimes = should_inject, record_mark

@@ -1,4 +1,7 @@
-"""The wallets of phones, beyond our own files and links: what their makers do when a ticket changes."""
+"""Interfaces to the services that update a ticket in a phone's wallet app.
+
+Here, a pass is a wallet's copy of a ticket.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +13,11 @@ class PassPushes(Protocol):
     """Tells phones to fetch a changed pass from us."""
 
     async def tell(self, phone: str) -> bool:
-        """Tell the phone with this push token; False if it does not exist any more, so forget it.
+        """Send a push to the device with this token.
 
-        Raises `Unavailable` if it may be told later, and `Rejected` if nobody can be told like this.
+        Return False if the token is no longer valid and should be deleted.
+
+        Raises `Unavailable` for a temporary failure, and `Rejected` if pushes cannot be sent at all.
         """
         ...
 
@@ -22,7 +27,7 @@ class PassPushes(Protocol):
 
 
 class PassObjects(Protocol):
-    """Keeps the content of passes, and shows it on phones."""
+    """A wallet service that stores passes itself and syncs them to phones."""
 
     async def put(self, kind: str, content: Mapping[str, Any]) -> None:
         """Store an object of this kind under the `id` that its content has, new or instead of the former one.

@@ -40,7 +40,7 @@ class PrintLayouts:
     async def certificates(
         self, event: Event, design: CertificateDesign, paper: str, language: str
     ) -> dict[str, Any]:
-        """Empty texts of the design are replaced by the defaults."""
+        """Return the template data for certificates, with defaults for the design's empty texts."""
         spec, words = event.spec, texts(language, "console")["certificates"]
         title = sanitize_multiline(spec.title.best(language))
         venue = sanitize_multiline(spec.venue.best(language)) if spec.venue else ""
@@ -86,7 +86,7 @@ class PrintLayouts:
 
 
 def _format_date_range(spec: EventSpec, language: str) -> str:
-    """The first and the last day."""
+    """Format the event's first and last day."""
     zone = ZoneInfo(spec.time_zone)
     days = [datetime.fromtimestamp(ms / 1000, zone).date() for ms in (spec.starts_ms(), spec.ends_ms() - 1)]
     return " – ".join(dict.fromkeys(format_day(day, language) for day in days))

@@ -56,7 +56,7 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     assert pages_of_root is not None, "the root names the pages"
     tree_index = int(pages_of_root[1]) - 1
     count = _COUNT.search(objects[tree_index])
-    assert count is not None and _PAGES in objects[tree_index], "they are a tree"
+    assert count is not None and _PAGES in objects[tree_index], "the pages object is a page tree"
     shifted = list(_shift_object_numbers(objects, first - 1))
     shifted[tree_index] = shifted[tree_index].replace(_PAGES, _PAGES + b"/Parent %d 0 R" % _TREE, 1)
     return PdfPart([len(pdf_object) for pdf_object in shifted], tree_index + first, int(count[1])), b"".join(

@@ -41,8 +41,7 @@ _SAMPLE_SIZE: Final = 50
 
 
 class PrintedFields(NamedTuple):
-    """What is printed besides the name: the answer to a question, the ticket's QR code, and a colour by
-    category."""
+    """The fields printed besides the name: an answer, the ticket's QR code, and a colour per ticket type."""
 
     question: str = ""
     codes: bool = False
@@ -79,8 +78,8 @@ class AttendeePrintData:
         tickets: list[dict[str, Any]] = []
         pages = read_registrations(self._queries, event.id, ids)
         async for rows in self._rows.build_pages(cached_event, pages, "seat"):
-            seats = [row for row in rows if isinstance(row, SeatRow)]
-            tickets += printed_tickets(seats, event, fields, language)
+            ticket_rows = [row for row in rows if isinstance(row, SeatRow)]
+            tickets += printed_tickets(ticket_rows, event, fields, language)
             if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
             await give_way()
@@ -132,25 +131,25 @@ def printed_tickets(
         (candidate for candidate in event.spec.form.questions if candidate.key == fields.question), None
     )
     answer_labels = {} if question is None else labels_for_answers(question, language)
-    seats = [row for row in rows if row.status == "active"]
+    active_rows = [row for row in rows if row.status == "active"]
     addons = defaultdict(list)
-    for seat in seats:
-        if seat.addon_to is not None:
-            addons[seat.registration, seat.addon_to].append(titles[seat.kind])
+    for row in active_rows:
+        if row.addon_to is not None:
+            addons[row.registration, row.addon_to].append(titles[row.kind])
     return [
         {
-            "name": sanitize_multiline(seat.name or ""),
-            "ticket": titles[seat.kind] + (f" · {spots_label([seat.spot], language)}" if seat.spot else ""),
-            "more": ", ".join(addons[seat.registration, seat.number]),
+            "name": sanitize_multiline(row.name or ""),
+            "ticket": titles[row.kind] + (f" · {spots_label([row.spot], language)}" if row.spot else ""),
+            "more": ", ".join(addons[row.registration, row.number]),
             "line": sanitize_multiline(
-                str(format_answer(seat.answers.get(fields.question), answer_labels) or "")
+                str(format_answer(row.answers.get(fields.question), answer_labels) or "")
             ),
-            "present": seat.checked_in_at is not None,
+            "present": row.checked_in_at is not None,
         }
-        | ({"code": seat.ticket} if fields.codes and seat.ticket else {})
-        | _colour_fields(fields.colours.get(seat.category))
-        for seat in seats
-        if seat.addon_to is None and not event.spec.is_donation(seat.category)
+        | ({"code": row.ticket} if fields.codes and row.ticket else {})
+        | _colour_fields(fields.colours.get(row.category))
+        for row in active_rows
+        if row.addon_to is None and not event.spec.is_donation(row.category)
     ]
 
 

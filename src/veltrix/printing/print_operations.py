@@ -56,8 +56,11 @@ _SKIP: Final = QueryParam(
 
 
 class PrintOperations:
-    """Like background jobs, printing pauses while registrations are arriving: `courtesy` creates the function
-    that waits."""
+    """The handlers that print PDFs.
+
+    Like background jobs, they pause while registrations are arriving; `courtesy` creates the function that
+    waits.
+    """
 
     def __init__(
         self,

@@ -107,7 +107,7 @@ def pdf_disposition(name: str) -> tuple[bytes, bytes]:
 
 
 def without_emoji(data: str) -> str:
-    """JSON without emoji, which are boxes on most servers. One space stays between words."""
+    """Remove emoji from JSON, because most servers have no font for them. One space stays between words."""
 
     def gap(emoji: re.Match[str]) -> str:
         if emoji["before"] == '"':

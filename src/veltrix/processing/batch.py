@@ -1,4 +1,8 @@
-"""Turns log records into one ledger transaction. Pure; used by processing, the audit and the simulator."""
+"""Decides a batch of log records and collects the results in one ledger transaction, without I/O.
+
+Used by processing, the audit and the simulator. A record whose decision raises an exception is quarantined:
+refused, so that later records can proceed.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ from veltrix.ports.ledger import Changes, EventRow, Loaded, PoolRow, Term
 from veltrix.ports.log import LogRecord
 
 WITHOUT_TEXTS: Final = "stored without its long texts: "
-"""How the reason of a quarantined record begins whose texts the ledger refuses."""
+"""The prefix of the quarantine reason for a record whose texts the ledger rejects."""
 
 _CONTINUE: Final = KIND_OF[ContinuePromotions]
 _OF_THE_MACHINE: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
@@ -81,21 +85,22 @@ def read_entries(records: Sequence[LogRecord]) -> list[Entry]:
     entries: list[Entry] = []
     for record in records:
         try:
-            said: Envelope | WireError = decode_command(record.value)
+            decoded: Envelope | WireError = decode_command(record.value)
         except WireError as error:
-            said = error
-        if entries and isinstance(said, Envelope) and isinstance(said.body, ChangeEvent):
+            decoded = error
+        if entries and isinstance(decoded, Envelope) and isinstance(decoded.body, ChangeEvent):
             break
-        entries.append(Entry(record, said))
+        entries.append(Entry(record, decoded))
     return entries
 
 
 def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Collection[int] = ()) -> Needs:
-    """What these records need and `state` does not have yet. A quarantined one only needs to know whether its
-    command was decided before.
+    """Return the data that these records need and `state` lacks.
 
-    People's registrations are left out if the event does not limit them, unless the first command changes the
-    event, which could introduce a limit.
+    A quarantined record only needs to know whether its command was already decided.
+
+    A person's registrations are skipped if the event has no limit per person, unless the first command
+    changes the event and could add one.
     """
     needs = Needs()
     for entry in entries:
@@ -109,8 +114,10 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
     for event_id in needs.events & state.events.keys():
         event = state.events[event_id]
         if event is not None:
-            held = event.registrations  # includes the waitlist: too long to iterate for every batch
-            needs.registrations = {key for key in needs.registrations if key not in held}
+            loaded_registrations = (
+                event.registrations
+            )  # includes the waitlist: too long to iterate for every batch
+            needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
             if event_id != may_change and not event.event.spec.limits_people:
                 unlimited.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
@@ -124,25 +131,25 @@ def merge(state: PartitionState, entries: Sequence[Entry], loaded: Loaded) -> No
     Events of another partition are left out: they have another owner and do not exist for this one.
     """
     for event_id, event in loaded.events.items():
-        ours = event is not None and partition_of(event_id) == state.partition
-        state.events[event_id] = event if ours else None
+        is_owned = event is not None and partition_of(event_id) == state.partition
+        state.events[event_id] = event if is_owned else None
     state.touched.update(entry.said.event for entry in entries if isinstance(entry.said, Envelope))
     state.decided.update(loaded.decided)
     state.slugs.update(loaded.slugs)
-    for (event_id, person), has in loaded.people.items():
+    for (event_id, person), person_state in loaded.people.items():
         event = state.events.get(event_id)
         if event is not None:
-            event.people[person] = has
+            event.people[person] = person_state
     for registration in loaded.registrations.values():
         event = state.events.get(registration.event) if registration is not None else None
         if event is not None and registration is not None:
             event.registrations.setdefault(registration.id, registration)
             event.touched.add(registration.id)
             state.touched.add(registration.event)  # may differ from the command's event
-    for (event_id, seat), owner in loaded.seat_owners.items():
+    for (event_id, ticket_number), owner in loaded.seat_owners.items():
         event = state.events.get(event_id)
         if event is not None:
-            event.seat_owners[seat] = owner
+            event.seat_owners[ticket_number] = owner
 
 
 def decide_batch(
@@ -160,16 +167,16 @@ def decide_batch(
     decisions: list[Decision] = []
     facts: list[NumberedFact] = []
     replies: dict[str, list[Reply]] = {}
-    due: dict[str, Continuation] = {}
+    continuations: dict[str, Continuation] = {}
     for entry in entries:
         record = entry.record
         try:
             judgement = _judge(state, entry, quarantined)
         except Exception as error:
-            meant = _cause(error, state, entry, len(decisions))
-            if meant is error:
+            classified = _cause(error, state, entry, len(decisions))
+            if classified is error:
                 raise
-            raise meant from error
+            raise classified from error
         decision = judgement.decision
         decisions.append(decision)
         for seq, fact in enumerate(judgement.facts, decision.first_seq):
@@ -185,15 +192,15 @@ def decide_batch(
                 )
             )
         if record.reply_to:
-            own = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
-            replies.setdefault(record.reply_to, []).append(Reply(decision, own))
+            own_fact = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
+            replies.setdefault(record.reply_to, []).append(Reply(decision, own_fact))
         if judgement.more:
-            due[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
-        elif due and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
-            due.pop(decision.event, None)
+            continuations[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
+        elif continuations and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
+            continuations.pop(decision.event, None)
     last_hash = record_hash(entries[-1].record.value)
     changes = collect_changes(state, term, old_offset, last_hash, decisions, facts)
-    return Outcome(changes, replies, list(due.values()))
+    return Outcome(changes, replies, list(continuations.values()))
 
 
 def collect_changes(
@@ -221,12 +228,12 @@ def collect_changes(
     return changes
 
 
-def quarantine_reasons(why: str) -> tuple[str, str]:
+def quarantine_reasons(reason: str) -> tuple[str, str]:
     """The reasons to quarantine a record with, one after the other until the ledger accepts the decision.
 
     The ledger stores the reason, so a replay makes the same decision.
     """
-    storable = "".join(each if each.isprintable() else " " for each in why)
+    storable = "".join(char if char.isprintable() else " " for char in reason)
     return storable[: limits.DETAIL_MAX_CHARS], (WITHOUT_TEXTS + storable)[: limits.DETAIL_MAX_CHARS]
 
 
@@ -245,8 +252,8 @@ def forget_touched(state: PartitionState, most_events: int) -> None:
         event.seat_owners.clear()
         while event.touched:
             key = event.touched.pop()
-            held = event.registrations.get(key)
-            if held is None or not stays_loaded(held):
+            loaded_registration = event.registrations.get(key)
+            if loaded_registration is None or not stays_loaded(loaded_registration):
                 event.registrations.pop(key, None)
     while len(state.events) > most_events:
         del state.events[next(iter(state.events))]
@@ -258,23 +265,26 @@ def record_hash(value: bytes) -> str:
 
 
 def _judge(state: PartitionState, entry: Entry, quarantined: Mapping[int, str]) -> Judgement:
-    record, said = entry.record, entry.said
-    envelope = said if isinstance(said, Envelope) else None
+    record, decoded = entry.record, entry.said
+    envelope = decoded if isinstance(decoded, Envelope) else None
     if record.offset in quarantined:
-        why = quarantined[record.offset]
-        judgement = refuse_record(state, record.offset, Refusal.QUARANTINED, why, envelope)
-        return _shortened(judgement) if why.startswith(WITHOUT_TEXTS) else judgement
-    if isinstance(said, WireError):
-        return refuse_record(state, record.offset, said.refusal, str(said))
+        reason = quarantined[record.offset]
+        judgement = refuse_record(state, record.offset, Refusal.QUARANTINED, reason, envelope)
+        return _shortened(judgement) if reason.startswith(WITHOUT_TEXTS) else judgement
+    if isinstance(decoded, WireError):
+        return refuse_record(state, record.offset, decoded.refusal, str(decoded))
     if state.rules_version >= Since.VALUE_CHECKS and (
-        wrong := describe_invalid_value(said) or _goes_back(state, said)
+        fault := describe_invalid_value(decoded) or _goes_back(state, decoded)
     ):
-        return _shortened(refuse_record(state, record.offset, Refusal.MALFORMED, wrong, said))
-    return judge(state, said, record.offset, record.append_ms)
+        return _shortened(refuse_record(state, record.offset, Refusal.MALFORMED, fault, decoded))
+    return judge(state, decoded, record.offset, record.append_ms)
 
 
 def _goes_back(state: PartitionState, envelope: Envelope) -> str:
-    """Describes a command that asks for older rules; "" for others. No ticker sends one."""
+    """Return an error text if the command asks for older rules, else "".
+
+    The ticker never sends such a command.
+    """
     body = envelope.body
     if isinstance(body, AdoptRules) and body.version < state.rules_version:
         return f"rules version {body.version} is older than {state.rules_version}, which is in use"
@@ -282,24 +292,28 @@ def _goes_back(state: PartitionState, envelope: Envelope) -> str:
 
 
 def _shortened(judgement: Judgement) -> Judgement:
-    """The same without texts that are too long for a ledger. It keeps the others: people's keys are found by
-    them."""
-    decision, most = judgement.decision, limits.COMMAND_TEXT_MAX_CHARS
-    if len(decision.organizer) > most:
+    """Clear the decision's fields that are too long for the ledger.
+
+    The others stay, because they are needed to find people's keys.
+    """
+    decision, max_chars = judgement.decision, limits.COMMAND_TEXT_MAX_CHARS
+    if len(decision.organizer) > max_chars:
         decision.organizer = ""
-    if len(decision.event) > most:
+    if len(decision.event) > max_chars:
         decision.event = ""
-    if len(decision.fingerprint) > most:
+    if len(decision.fingerprint) > max_chars:
         decision.fingerprint = ""
-    if len(decision.person or "") > most:
+    if len(decision.person or "") > max_chars:
         decision.person = None
-    if any(len(key) > most for key in split_keys(decision.key_id)):
+    if any(len(key) > max_chars for key in split_keys(decision.key_id)):
         decision.key_id = None
     return judgement
 
 
 def _cause(error: Exception, state: PartitionState, entry: Entry, index: int) -> Exception:
-    """What an error of a decision means: the record, this machine, or this version is the cause."""
+    """Return the exception to raise, depending on whether the record, this machine or this release caused
+    the error.
+    """
     if isinstance(error, _OF_THE_MACHINE):
         return Unavailable(f"this machine cannot decide now: {type(error).__name__}: {error}")
     if isinstance(error, RulesUnknown) and not _asks_for_rules(state, entry):
@@ -322,8 +336,8 @@ def _gather(changes: Changes, changed: dict[str, EventState]) -> None:
                 pool.written = pool.capacity, pool.taken
                 changes.pools.append(PoolRow(event_id, key, pool.capacity, pool.taken))
         if event.pools_dropped:
-            gone = event.pools_dropped - event.pools.keys()
-            changes.pools_removed.extend((event_id, key) for key in gone)
+            removed_keys = event.pools_dropped - event.pools.keys()
+            changes.pools_removed.extend((event_id, key) for key in removed_keys)
             event.pools_dropped.clear()
         changes.registrations += event.changed.values()
         event.touched.update(event.changed)

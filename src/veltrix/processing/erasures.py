@@ -40,29 +40,29 @@ async def all_erasures(ledger: Ledger, partitions: Iterable[int]) -> AsyncIterat
 
 async def forget_again(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
     """Destroy keys of erased people that exist again; returns how many there were."""
-    found = 0
+    count = 0
     keys: list[str] = []
-    async for theirs in erased_keys(ledger, partitions):
-        keys += theirs
+    async for person_keys in erased_keys(ledger, partitions):
+        keys += person_keys
         if len(keys) >= _PAGE:
-            found += await _forget(vault, keys)
+            count += await _forget(vault, keys)
             keys = []
-    return found + await _forget(vault, keys)
+    return count + await _forget(vault, keys)
 
 
 async def remembered(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
-    """How many keys of erased people exist. There are none, unless an older vault was restored."""
-    found = 0
+    """Count the keys of erased people that still exist; 0 unless an older vault was restored."""
+    count = 0
     for partition in partitions:
-        upto = await _carried_out(ledger, partition)
+        end_offset = await _carried_out(ledger, partition)
         keys: list[str] = []
-        async for theirs in erased_keys(ledger, [partition], upto):
-            keys += theirs
+        async for person_keys in erased_keys(ledger, [partition], end_offset):
+            keys += person_keys
             if len(keys) >= _PAGE:
-                found += len(await vault.existing(keys))
+                count += len(await vault.existing(keys))
                 keys = []
-        found += len(await vault.existing(keys)) if keys else 0
-    return found
+        count += len(await vault.existing(keys)) if keys else 0
+    return count
 
 
 async def _carried_out(ledger: Ledger, partition: int) -> int:
@@ -98,7 +98,7 @@ async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[i
 
 
 async def _forget(vault: Vault, keys: list[str]) -> int:
-    there = await vault.existing(keys) if keys else set()
-    if there:
-        await vault.destroy(sorted(there))
-    return len(there)
+    existing = await vault.existing(keys) if keys else set()
+    if existing:
+        await vault.destroy(sorted(existing))
+    return len(existing)

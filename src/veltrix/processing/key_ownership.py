@@ -23,7 +23,7 @@ from veltrix.ports.ledger import Ledger
 
 
 def registered_offset(registration: Registration) -> int:
-    """Erasures before this offset do not concern the registration: their people have registered again."""
+    """Return the log offset at which a registration was made. Earlier erasures do not apply to it."""
     return split_arrival(registration.undrawn_arrival)[1]
 
 
@@ -42,6 +42,9 @@ async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[De
 
 
 def _has_unknown_owner(decision: Decision) -> bool:
-    """A record that was set aside names no registration. Its keys may be in use if it is for an invoice, or
-    repeats a decided command, in which case it has no id. They are left to retention and erasure."""
+    """Return whether a quarantined record's keys may be in use, and must be left to retention and erasure.
+
+    Such a record names no registration. Its keys may be in use if it issues an invoice, or if it repeats a
+    decided command (it then has no command id).
+    """
     return not decision.subject and (decision.kind == KIND_OF[IssueInvoice] or not decision.command)

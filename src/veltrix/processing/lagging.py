@@ -49,11 +49,11 @@ class LagWatch:
     _owned: dict[int, _Owned] = field(default_factory=dict)
 
     def take(self, partition: int) -> None:
-        """This process now owns the partition."""
+        """Start watching a partition that this process now owns."""
         self._owned[partition] = _Owned()
 
     def drop(self, partition: int) -> None:
-        """This process no longer owns the partition."""
+        """Stop watching a partition."""
         self._owned.pop(partition, None)
 
     async def run(self) -> None:

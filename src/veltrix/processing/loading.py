@@ -15,10 +15,10 @@ from veltrix.processing.batch import Entry, merge, needs_of
 async def load_state(
     state: PartitionState, entries: Sequence[Entry], ledger: Ledger, quarantined: Collection[int] = ()
 ) -> None:
-    """Add everything to `state` that deciding these records needs.
+    """Load everything into `state` that deciding these records needs.
 
-    A payment may be for tickets that were passed on. Which registrations those became is known only once the
-    payment's own is loaded, and so on.
+    A payment may cover tickets that were transferred to new registrations. Each step of that chain is known
+    only after the previous registration is loaded, so loading is repeated.
     """
     merge(state, entries, await ledger.load(state.partition, needs_of(state, entries, quarantined)))
     payments = [
@@ -34,16 +34,16 @@ async def load_state(
 
 
 def _needs_of_passed_on(state: PartitionState, payments: Sequence[Envelope]) -> Needs:
-    """What is missing of the registrations that tickets became, and of their people."""
+    """Return the registrations and people that received transferred tickets and are not loaded yet."""
     needs = Needs()
     for envelope in payments:
         event = state.events.get(envelope.event)
-        paid = None if event is None else event.registrations.get(envelope.body.registration)  # type: ignore[union-attr] # it is a payment
-        if event is None or paid is None:
+        registration = None if event is None else event.registrations.get(envelope.body.registration)  # type: ignore[union-attr] # it is a payment
+        if event is None or registration is None:
             continue
-        for identity, taker in passed_on_from(event, paid):
-            if taker is None:
-                needs.registrations.add(identity)
-            elif not event.whole and taker.person not in event.people:
-                needs.people.add((envelope.event, taker.person))
+        for registration_id, recipient in passed_on_from(event, registration):
+            if recipient is None:
+                needs.registrations.add(registration_id)
+            elif not event.whole and recipient.person not in event.people:
+                needs.people.add((envelope.event, recipient.person))
     return needs

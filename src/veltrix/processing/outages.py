@@ -13,8 +13,11 @@ from veltrix.ports.system import Clock
 
 
 class LastOutage:
-    """`extended` has the registrations that got more time. Each gets it once, so that seats still become
-    free while one partition keeps failing."""
+    """The time span of the latest outage.
+
+    `extended` lists the registrations whose holds were extended; each is extended only once, so that seats
+    still become free while a partition keeps failing.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

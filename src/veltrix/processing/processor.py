@@ -106,11 +106,11 @@ class Processor:
 
     async def _read(self) -> Sequence[LogRecord]:
         """The next records; none if there are none for a while, or when stopping."""
-        most = 1 if buggify("processor.short_batch") else self.batch_max
+        max_records = 1 if buggify("processor.short_batch") else self.batch_max
         offset = self._state().next_offset
         self._reading = task = asyncio.current_task()
         try:
-            return await self.log.read(self.partition, offset, most, limits.READ_WAIT_S)
+            return await self.log.read(self.partition, offset, max_records, limits.READ_WAIT_S)
         except asyncio.CancelledError:
             if self.stopping and task is not None and task.uncancel() == 0:
                 return ()  # cancelled by `stop`, not by a caller
@@ -121,15 +121,15 @@ class Processor:
     async def _take_over(self) -> None:
         """Fence older owners, check that log and ledger belong together, start from the ledger's offset."""
         identity = self.log.identity
-        standing = await self.ledger.head(self.partition)
-        if standing is not None and standing.rules_version not in RULES:
+        stored_head = await self.ledger.head(self.partition)
+        if stored_head is not None and stored_head.rules_version not in RULES:
             raise RulesUnknown(
-                f"partition {self.partition} is under rules version {standing.rules_version}, which this "
+                f"partition {self.partition} is under rules version {stored_head.rules_version}, which this "
                 "version of Veltrix does not know. Start the version that made it, or a newer one."
             )
-        if standing is not None:
-            self._check_identity(standing)
-        # In parallel, because people wait. Safe, because facts are committed before they are published.
+        if stored_head is not None:
+            self._check_identity(stored_head)
+        # In parallel, for a fast failover. Safe, because facts are committed before they are published.
         published = asyncio.create_task(self.relay.feed.last_seq(self.partition))
         try:
             head = await self.ledger.take_over(self.partition, self.grant.term, self.grant.owner, identity)
@@ -157,16 +157,18 @@ class Processor:
                 next_offset=head.next_offset,
             )
 
-    def _check_identity(self, standing: Head) -> None:
-        """Raise an error with instructions; the ledger would refuse another log without them."""
-        if standing.topic_id.startswith(MOVING):
+    def _check_identity(self, head: Head) -> None:
+        """Raise `Mismatch` with recovery instructions if the ledger is being moved or belongs to another
+        log.
+        """
+        if head.topic_id.startswith(MOVING):
             raise Mismatch(
                 "a deployment is on its way into this cluster and not whole yet. Let `veltrix move` end, or "
                 "run it again"
             )
-        if standing.topic_id != self.log.identity.topic_id:
+        if head.topic_id != self.log.identity.topic_id:
             raise Mismatch(
-                f"the ledger belongs to log {standing.topic_id}, not {self.log.identity.topic_id}. Put back "
+                f"the ledger belongs to log {head.topic_id}, not {self.log.identity.topic_id}. Put back "
                 "the log that belongs to it; if that is lost, stop all services and run: "
                 "veltrix restore --new-log"
             )
@@ -188,19 +190,19 @@ class Processor:
         low, high = await self.log.bounds(self.partition)
         if not low <= head.next_offset <= high:
             sometimes("processor.log_behind")
-            wrong = LogBehind if head.next_offset > high else Mismatch
-            raise wrong(
+            error_type = LogBehind if head.next_offset > high else Mismatch
+            raise error_type(
                 f"partition {self.partition}: the ledger stands at offset {head.next_offset}, the log holds "
                 f"{low} to {high}; they do not belong together. Restore both from the same time."
             )
         if not head.last_hash:  # no record of this log is decided
             return
-        before = await self.log.read(self.partition, head.next_offset - 1, 1, limits.READ_WAIT_S)
-        if not before:
+        last_records = await self.log.read(self.partition, head.next_offset - 1, 1, limits.READ_WAIT_S)
+        if not last_records:
             raise Unavailable(
                 f"record {head.next_offset - 1} of partition {self.partition} cannot be read now"
             )
-        if record_hash(before[0].value) != head.last_hash:
+        if record_hash(last_records[0].value) != head.last_hash:
             raise Mismatch(
                 f"partition {self.partition}: record {head.next_offset - 1} of the log is not the one that "
                 "the ledger decided; they do not belong together. Restore both from the same time."
@@ -254,12 +256,14 @@ class Processor:
             await self._isolate(entries, 0 if len(entries) == 1 else len(entries) // 2)
 
     def _is_news(self, message: str, offset: int) -> bool:
-        """Whether a message is not in the log yet for this offset. One record may fail several times a
-        second."""
-        key, place = (self.partition, message), (self.grant.term, offset)
-        news = self.announced.get(key) != place
-        self.announced[key] = place
-        return news
+        """Return True only the first time for a message, term and offset.
+
+        A record may fail several times a second.
+        """
+        key, position = (self.partition, message), (self.grant.term, offset)
+        is_new = self.announced.get(key) != position
+        self.announced[key] = position
+        return is_new
 
     async def _isolate(self, entries: Sequence[Entry], index: int) -> None:
         """Handle the records before `index` first. Then retry the failing one alone, and quarantine it."""
@@ -276,7 +280,7 @@ class Processor:
             await self._quarantine(entries[0], str(error))
 
     async def _quarantine(self, entry: Entry, why: str) -> None:
-        """Set a record aside, whatever it contains. If the ledger refuses its texts, they are left out."""
+        """Refuse a record without deciding it. If the ledger rejects its texts, retry without them."""
         offset = entry.record.offset
         refused: PortError | None = None
         for reason in quarantine_reasons(why):
@@ -319,7 +323,6 @@ class Processor:
         )
 
     def _follow(self, entries: Sequence[Entry], outcome: Outcome) -> None:
-        """After a commit: publish the facts and reply to the requests."""
         changes = outcome.changes
         self.relay.committed(changes.facts, changes.new_offset, [entry.record.append_ms for entry in entries])
         for reply_to, replies in outcome.replies.items():

@@ -86,10 +86,12 @@ class Relay:
         self._wake.set()
 
     def committed(self, facts: Sequence[NumberedFact], next_offset: int, appended_ms: list[int]) -> None:
-        """Newly committed facts. They are kept in memory up to a limit, or else read from the ledger
-        later."""
-        most = 0 if buggify("relay.tiny_buffer") else limits.RELAY_BUFFER_MAX
-        if len(self._buffer) + len(facts) <= most:
+        """Queue newly committed facts.
+
+        Beyond the buffer's limit, they are later read from the ledger instead.
+        """
+        capacity = 0 if buggify("relay.tiny_buffer") else limits.RELAY_BUFFER_MAX
+        if len(self._buffer) + len(facts) <= capacity:
             self._buffer.extend(facts)
         else:
             self._buffer.clear()
@@ -100,10 +102,10 @@ class Relay:
         self._wake.set()
 
     def outdated(self, decision: Decision) -> None:
-        """Destroy the own keys of a change that was refused because it was based on an older version.
+        """Schedule the destruction of the keys of a change that was refused with a version conflict.
 
-        Its data may contain something that was erased since. After a crash, the key is destroyed with those
-        of other refused requests.
+        The change may contain data that was erased since. After a crash, the ticker's sweep of refused
+        requests destroys the keys.
         """
         if decision.key_id:
             self._outdated.append(decision)
@@ -130,7 +132,7 @@ class Relay:
         Raises `Stuck` if nothing could be published for too long, because another process may be able to.
         """
         trouble = _log.trouble("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
-        failing_s: float | None = None
+        failing_since_s: float | None = None
         while True:
             try:
                 await self._publish_all()
@@ -138,7 +140,7 @@ class Relay:
                 if self._stopping and self._published_seq >= self._committed_seq:
                     return
                 trouble.over()
-                failing_s = None
+                failing_since_s = None
                 await self._wait()
             except Fenced:
                 raise
@@ -147,9 +149,9 @@ class Relay:
                 delay_s = trouble.again(error, partition=self.partition)
                 self._buffer.clear()
                 now_s = self.clock.monotonic_s()
-                failing_s = now_s if failing_s is None else failing_s
-                if now_s - failing_s > limits.RELAY_KEEP_GRANT_S and not self._stopping:
-                    raise Stuck(f"nothing went out for {now_s - failing_s:.0f} s: {error}") from error
+                failing_since_s = now_s if failing_since_s is None else failing_since_s
+                if now_s - failing_since_s > limits.RELAY_KEEP_GRANT_S and not self._stopping:
+                    raise Stuck(f"nothing went out for {now_s - failing_since_s:.0f} s: {error}") from error
                 await asyncio.sleep(delay_s)
 
     async def _wait(self) -> None:
@@ -202,9 +204,9 @@ class Relay:
 
     def _trace(self, facts: Sequence[NumberedFact], began_s: float, ended_s: float) -> None:
         for numbered in facts:
-            if (place := self.tracer.place(numbered.trace)) is not None:
-                told = {"veltrix.fact": numbered.fact.kind.value, "veltrix.seq": numbered.seq}
-                self.tracer.span("publish", SpanKind.PRODUCER, place, began_s, ended_s, told)
+            if (parent := self.tracer.place(numbered.trace)) is not None:
+                attributes = {"veltrix.fact": numbered.fact.kind.value, "veltrix.seq": numbered.seq}
+                self.tracer.span("publish", SpanKind.PRODUCER, parent, began_s, ended_s, attributes)
 
     async def _next_facts(self) -> list[NumberedFact]:
         while self._buffer and self._buffer[0].seq <= self._published_seq:
@@ -218,8 +220,8 @@ class Relay:
         sometimes("relay.from_ledger")
         page = 1 if buggify("relay.tiny_page") else limits.RELAY_PAGE
         # Later facts may belong to a commit without acknowledgement, which a failover would lose.
-        known = self._committed_seq - self._published_seq
-        return await self.ledger.facts(self.partition, self._published_seq, min(page, known))
+        unpublished_count = self._committed_seq - self._published_seq
+        return await self.ledger.facts(self.partition, self._published_seq, min(page, unpublished_count))
 
     async def _erase(self, numbered: NumberedFact) -> None:
         person = numbered.fact.person
@@ -254,7 +256,7 @@ class Relay:
         return False
 
     async def _mark(self, *, force: bool) -> None:
-        """Record the position now and then. After a crash some facts are published twice."""
+        """Store the published position periodically. After a crash, later facts are published again."""
         now_s = self.clock.monotonic_s()
         if self._marked_seq == self._published_seq:
             return

@@ -52,11 +52,12 @@ class ProcessingMetrics(ProcessorMetrics, RelayMetrics, TickerMetrics, LagMetric
 
 @dataclass(slots=True)
 class ProcessingService:
-    """Decides every partition that it can get. `failed` names the ones that an operator must repair, and why;
-    `stuck` those that cannot get past a record.
+    """Decides every partition that it can acquire.
 
-    With `ticks` it also competes for the ticker, which can also run as a separate process. The ticker
-    upgrades partitions to `rules_version` at most.
+    `failed` maps the partitions that need an operator to their errors.
+
+    With `ticks`, the service also competes to run the ticker, which can be a separate process instead. The
+    ticker upgrades partitions to `rules_version` at most.
     """
 
     log: Log
@@ -133,7 +134,7 @@ class ProcessingService:
         }
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """The partitions that this process should decide and cannot, and why. Also if a clock was wrong."""
+        """Yield diagnoses for the partitions that this process cannot decide, and for recent clock errors."""
         yield from by_partition("partitions_sound", self.stuck | self.failed, "nothing is decided")
         interrupted = {
             partition: problem
@@ -156,9 +157,11 @@ class ProcessingService:
 
     @property
     def campaigning(self) -> bool:
-        """Whether it competes for every partition that it can decide. Others may own them all."""
-        wanting = [not task.done() or partition in self.failed for partition, task in enumerate(self._tasks)]
-        return bool(wanting) and all(wanting)
+        """Whether this process competes for every partition that has not failed, even if it owns none."""
+        competing = [
+            not task.done() or partition in self.failed for partition, task in enumerate(self._tasks)
+        ]
+        return bool(competing) and all(competing)
 
     async def stop(self) -> None:
         """Finish the current batch, publish its facts, and release the partitions; safe to call twice."""
@@ -189,7 +192,10 @@ class ProcessingService:
                 await asyncio.sleep(limits.BACKOFF_MIN_S)
 
     async def _own(self, partition: int) -> None:
-        """Own the partition again and again. Pauses after errors, and stops if an operator is needed."""
+        """Acquire and decide the partition in a loop.
+
+        Back off after errors, and stop if an operator is needed.
+        """
         delay_s = limits.BACKOFF_MIN_S
         while not self._stopping.is_set():
             started_s = self.clock.monotonic_s()
@@ -214,13 +220,15 @@ class ProcessingService:
                 self._tell_interrupted(
                     partition, error, deciding and self._standstill.failed(partition, error)
                 )
-            except Exception as error:  # a bug; nothing is decided while it lasts, but it may pass
+            except Exception as error:  # a bug; nothing is decided while it lasts, but it may be temporary
                 self._standstill.failed(partition, error)
                 _log.exception("deciding_failed", partition=partition)
             finally:
                 if partition in self._processors:
-                    why = "stopping" if self._stopping.is_set() else "lost" if _is_lost(grant) else "failed"
-                    _log.info("partition_given_up", partition=partition, reason=why)
+                    reason = (
+                        "stopping" if self._stopping.is_set() else "lost" if _is_lost(grant) else "failed"
+                    )
+                    _log.info("partition_given_up", partition=partition, reason=reason)
                 self._processors.pop(partition, None)
                 if self._watch is not None:
                     self._watch.drop(partition)
@@ -232,8 +240,8 @@ class ProcessingService:
             if self.clock.monotonic_s() - started_s > limits.BACKOFF_MAX_S:
                 delay_s = limits.BACKOFF_MIN_S
             await self._unless_stopping(asyncio.sleep(delay_s))
-            most_s = limits.BACKOFF_OWNED_S if partition in self._unable else limits.BACKOFF_MAX_S
-            delay_s = min(delay_s * 2, most_s)
+            max_delay_s = limits.BACKOFF_OWNED_S if partition in self._unable else limits.BACKOFF_MAX_S
+            delay_s = min(delay_s * 2, max_delay_s)
 
     async def _campaign(self, partition: int) -> Grant:
         """Wait for a grant of the partition. After the ledger or log was unavailable, first wait until they
@@ -245,8 +253,10 @@ class ProcessingService:
         return await self.coordinator.acquire(f"partition/{partition}")
 
     async def _see_usable(self, partition: int) -> None:
-        """Raise the error that still exists. Another process may own the partition by now, so waiting for a
-        grant would not show that the problem is solved."""
+        """Raise if the partition's earlier error persists.
+
+        Waiting for a grant would not reveal a recovery, because another process may own the partition by now.
+        """
         head = await self.ledger.head(partition)
         _, high = await self.log.bounds(partition)
         if head is not None and partition in self.failed:
@@ -257,7 +267,7 @@ class ProcessingService:
         self._mended(partition)
 
     def _fail(self, partition: int, error: Exception) -> None:
-        """An operator must repair the partition. Logged once, although it is tried again and again."""
+        """Record that the partition needs an operator, and log that once across retries."""
         self.failed[partition] = str(error)
         if self._reported.get(partition) is type(error):
             return
@@ -308,10 +318,12 @@ class ProcessingService:
             delay_s = min(delay_s * 2, limits.BACKOFF_OWNED_S)
 
     def _tell_interrupted(self, partition: int, error: PortError, first: bool) -> None:
-        """Log the first failure since the partition moved. There are several attempts a second."""
+        """Log a warning only for the first failure since the last progress; there are several attempts a
+        second.
+        """
         if first or partition not in self._interrupted:
             self._interrupted.add(partition)
-            self._announced.pop((partition, "partition_taken"), None)  # to be told again
+            self._announced.pop((partition, "partition_taken"), None)  # log the next takeover
             _log.warning("partition_interrupted", partition=partition, error=str(error))
         else:
             _log.debug("partition_interrupted", partition=partition, error=str(error))

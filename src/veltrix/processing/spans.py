@@ -25,30 +25,39 @@ def trace_batch(
 ) -> None:
     """Record the spans of a committed batch, if any of its commands is traced."""
     traced = [
-        (place, decision)
+        (parent, decision)
         for entry, decision in zip(entries, outcome.changes.decisions, strict=True)
-        if (place := tracer.place(entry.record.trace)) is not None
+        if (parent := tracer.place(entry.record.trace)) is not None
     ]
     if not traced:
         return
     batch = tracer.begin()
-    commands = []
-    for place, decision in traced:
-        told: dict[str, str | int] = {
+    command_spans = []
+    for parent, decision in traced:
+        attributes: dict[str, str | int] = {
             "veltrix.partition": partition,
             "veltrix.offset": decision.offset,
             "veltrix.kind": decision.kind,
             "veltrix.outcome": decision.outcome.value,
             "veltrix.refusal": decision.refusal.value if decision.refusal is not None else "",
         }
-        own = tracer.span(
-            "process", SpanKind.CONSUMER, place, times.started_s, times.committed_s, told, [batch]
+        command_span = tracer.span(
+            "process", SpanKind.CONSUMER, parent, times.started_s, times.committed_s, attributes, [batch]
         )
-        tracer.span("decide", SpanKind.INTERNAL, own, times.loaded_s, times.decided_s, {})
-        tracer.span("commit", SpanKind.CLIENT, own, times.committing_s, times.committed_s, {})
-        commands.append(own)
-    size = {"veltrix.partition": partition, "veltrix.commands": len(entries)}
-    tracer.own(batch, "", "batch", SpanKind.INTERNAL, times.started_s, times.committed_s, size, commands)
+        tracer.span("decide", SpanKind.INTERNAL, command_span, times.loaded_s, times.decided_s, {})
+        tracer.span("commit", SpanKind.CLIENT, command_span, times.committing_s, times.committed_s, {})
+        command_spans.append(command_span)
+    batch_attributes = {"veltrix.partition": partition, "veltrix.commands": len(entries)}
+    tracer.own(
+        batch,
+        "",
+        "batch",
+        SpanKind.INTERNAL,
+        times.started_s,
+        times.committed_s,
+        batch_attributes,
+        command_spans,
+    )
     for name, kind, began_s, ended_s in (
         ("load", SpanKind.CLIENT, times.started_s, times.loaded_s),
         ("decide", SpanKind.INTERNAL, times.loaded_s, times.decided_s),

@@ -1,4 +1,4 @@
-"""Finds partitions that cannot get past a record although log and ledger can be used."""
+"""Detects partitions that are stuck at one log record although the log and the ledger are available."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _log = get_logger("processing")
 
 @dataclass(slots=True)
 class _Failing:
-    """A partition that failed. It is at `next_offset` since `since_s`; -1: not read yet.
+    """A failing partition, which has been at `next_offset` (-1: not read yet) since `since_s`.
 
-    `failed_again` since then. One failure blames no record, because the partition may have passed to a
-    process that is cut off.
+    It counts as stuck only if it has `failed_again` since then: after a single failure, it may just have
+    moved to a process that is cut off.
     """
 
     error: str
@@ -32,9 +32,9 @@ class _Failing:
 
 @dataclass(slots=True)
 class StandstillWatch:
-    """`found` has each partition that made no progress for `limits.STANDSTILL_S`, and why.
+    """Tracks the partitions that made no progress for `limits.STANDSTILL_S`, with an error message for each.
 
-    It asks the ledger, because another process or an operator may have solved the problem.
+    Progress is read from the ledger, because another process or an operator may have solved the problem.
     """
 
     log: Log
@@ -45,15 +45,17 @@ class StandstillWatch:
     _failing: dict[int, _Failing] = field(default_factory=dict)
 
     def failed(self, partition: int, error: Exception) -> bool:
-        """An attempt to decide the partition failed. Returns whether it is the first one since it moved."""
-        said = str(error) or type(error).__name__
-        first = partition not in self._failing
-        failing = self._failing.setdefault(partition, _Failing(said))
-        failing.error, failing.failed_again = said, True
-        return first
+        """Record a failed attempt, and return whether it is the first since the partition last made
+        progress.
+        """
+        message = str(error) or type(error).__name__
+        is_first = partition not in self._failing
+        failing = self._failing.setdefault(partition, _Failing(message))
+        failing.error, failing.failed_again = message, True
+        return is_first
 
     async def run(self) -> None:
-        """Look every second until cancelled."""
+        """Check every second until cancelled."""
         while True:
             await asyncio.sleep(limits.LAG_LOOK_S)
             await self.look()

@@ -82,7 +82,7 @@ class Ticker:
         self._outage = LastOutage(self.clock)
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """What is wrong, or was until recently."""
+        """Yield diagnoses of recent clock errors."""
         yield from self._time.diagnose()
 
     async def run(self) -> None:
@@ -116,18 +116,18 @@ class Ticker:
     async def _tick_while(self, grant: Grant) -> None:
         """Tick until the grant is lost, or until nothing has worked for so long that others should try."""
         trouble = _log.trouble("tick_failed", self.interval_s, self.interval_s)
-        failing_s: float | None = None
+        failing_since_s: float | None = None
         while not grant.lost.is_set():
             try:
                 await self.tick()
                 trouble.over()
-                failing_s = None
+                failing_since_s = None
             except PortError as error:
                 self.metrics.tick_failed(_why(error))
                 trouble.again(error)
                 now_s = self.clock.monotonic_s()
-                failing_s = now_s if failing_s is None else failing_s
-                if now_s - failing_s > limits.KEEP_GRANT_S:
+                failing_since_s = now_s if failing_since_s is None else failing_since_s
+                if now_s - failing_since_s > limits.KEEP_GRANT_S:
                     return
             except Exception:  # a bug; holds must still expire in other partitions
                 self.metrics.tick_failed("raised")
@@ -161,17 +161,17 @@ class Ticker:
 
     async def _find_due(self, partition: int, now_ms: int) -> list[Due]:
         rules = self._rules.get(partition, 0)
-        found = await self.ledger.due(
+        due_items = await self.ledger.due(
             partition,
             now_ms,
             limits.DUE_PER_TICK,
             reminders=rules >= Since.REMINDERS,
             outlasting=rules >= Since.HOLDS_END_WITH_EVENT,
         )
-        if not found:  # avoids reading the log when nothing is due
+        if not due_items:  # avoids reading the log when nothing is due
             return []
         head = await self.ledger.head(partition)
-        return [] if head is None or await self._lags(head) else found
+        return [] if head is None or await self._lags(head) else due_items
 
     async def _append(self, partition: int, due_items: list[Due], now_ms: int) -> int:
         extended = {due.registration for due in due_items if self._outage.affects(due)}

@@ -1,8 +1,8 @@
-"""Keeps log time right, although any clock may be wrong for a while.
+"""Corrects log time, the timestamp of decisions, after a clock was wrong.
 
-Log time follows the clocks of the log and of whoever sends commands, and never goes back by itself. So after
-a clock was ahead and is corrected, a command must set log time back. `domain/decider.py` decides it by three
-clocks: the log's, the ledger's and the sender's.
+Log time follows the clocks of the log and of the senders of commands, and never decreases by itself. So after
+a fast clock is fixed, a command must set log time back. `domain/decider.py` decides that command by comparing
+three clocks: the log's, the ledger's and the sender's.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class TimeMetrics(Protocol):
 
 @dataclass(slots=True)
 class _Known:
-    """What is known of a partition.
+    """The correction state of one partition.
 
-    `asked_offset` is the last command that was appended here, and `asked_ms` the time that a correction was
-    to set, until its result is known. `ahead_ms`: how far log time was ahead while holds were made that may
-    still be wrong; 0 if that is not known, as at the start, and None if there are no such holds.
-    `log_behind`: the log's clock is, so log time does not move by itself.
+    `asked_offset` is the offset of the last appended command, and `asked_ms` the time that a pending
+    correction requests. `ahead_ms` is how far log time was ahead when possibly wrong holds were created: 0 if
+    unknown, as at startup, and None without such holds. `log_behind` means that the log's clock is slow, so
+    log time does not advance by itself.
     """
 
     next_s: float = 0.0
@@ -53,7 +53,7 @@ class _Known:
 
 @dataclass(slots=True)
 class TimeCorrection:
-    """Corrects log time that is not the time of this process, and the holds that were made meanwhile."""
+    """Corrects log time when it differs from this process's clock, and the holds created in the meantime."""
 
     log: Log
     ledger: Ledger
@@ -65,7 +65,10 @@ class TimeCorrection:
     _last: tuple[float, int] | None = None  # the last correction: when, and by how much
 
     def look(self) -> None:
-        """Notice if the clock was set back. That tells exactly how wrong it was, log time only about."""
+        """Detect that the wall clock was set back.
+
+        The jump gives the exact error, which log time only approximates.
+        """
         now_s = self.clock.monotonic_s()
         offset_ms = self.clock.now_ms() - round(now_s * 1000)
         if self._offset_ms is not None and self._offset_ms - offset_ms > limits.TIME_BACK_MIN_MS:
@@ -73,7 +76,7 @@ class TimeCorrection:
         self._offset_ms = offset_ms
 
     def diagnose(self) -> Iterator[Diagnosis]:
-        """That log time was corrected within the last hour."""
+        """Yield a diagnosis if log time was corrected within the last hour."""
         if self._last is None or self.clock.monotonic_s() - self._last[0] > limits.CLOCK_TOLD_S:
             return
         apart = f"{abs(self._last[1]) // 1000:,} s {'ahead' if self._last[1] > 0 else 'behind'}"
@@ -85,37 +88,37 @@ class TimeCorrection:
 
     async def check(self, partition: int) -> int:
         """Correct a partition's log time and holds if they are wrong; returns how many commands that took."""
-        known, now_s = self._partitions.setdefault(partition, _Known()), self.clock.monotonic_s()
-        if now_s < known.next_s:
+        state, now_s = self._partitions.setdefault(partition, _Known()), self.clock.monotonic_s()
+        if now_s < state.next_s:
             return 0
-        known.next_s = now_s + limits.CLOCK_CHECK_S
+        state.next_s = now_s + limits.CLOCK_CHECK_S
         head = await self.ledger.head(partition)
         if head is None or head.rules_version < Since.TIME_CORRECTION:
             return 0
-        if head.next_offset <= known.asked_offset:  # wait for that decision
-            known.next_s = now_s
+        if head.next_offset <= state.asked_offset:  # wait for that decision
+            state.next_s = now_s
             return 0
-        if self._was_overruled(known, head):
-            known.next_s = now_s + limits.CLOCK_RETRY_S
+        if self._was_overruled(state, head):
+            state.next_s = now_s + limits.CLOCK_RETRY_S
             return 0
         appended, ahead_ms = 0, head.log_time_ms - self.clock.now_ms()
-        if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(known, head):
-            await self._correct(partition, known, ahead_ms)
+        if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(state, head):
+            await self._correct(partition, state, ahead_ms)
             appended = 1
-        known.next_offset = head.next_offset
-        if known.ahead_ms is not None:
-            holds = await self._correct_holds(partition, known, known.ahead_ms)
+        state.next_offset = head.next_offset
+        if state.ahead_ms is not None:
+            holds = await self._correct_holds(partition, state, state.ahead_ms)
             appended += holds
-            if appended and not known.log_behind:
-                known.next_s = now_s
+            if appended and not state.log_behind:
+                state.next_s = now_s
             else:
-                known.ahead_ms = None
+                state.ahead_ms = None
         return appended
 
-    def _was_overruled(self, known: _Known, head: Head) -> bool:
+    def _was_overruled(self, state: _Known, head: Head) -> bool:
         """Whether the last correction set another time than this process's, because the other two clocks
         agree: then this one is wrong."""
-        asked_ms, known.asked_ms = known.asked_ms, None
+        asked_ms, state.asked_ms = state.asked_ms, None
         if asked_ms is None:
             return False
         latest_ms = self.clock.now_ms() + limits.TIME_BACK_MIN_MS
@@ -125,12 +128,12 @@ class TimeCorrection:
         _log.warning("clock_wrong", partition=head.partition, ahead_s=ahead_s)
         return True
 
-    async def _is_stuck(self, known: _Known, head: Head) -> bool:
+    async def _is_stuck(self, state: _Known, head: Head) -> bool:
         """Whether log time stands still although commands are decided: the log's clock is behind, or the
         sender's."""
-        if known.log_behind:
+        if state.log_behind:
             return True
-        moved = 0 <= known.next_offset < head.next_offset
+        moved = 0 <= state.next_offset < head.next_offset
         if not moved or head.log_time_ms >= self.clock.now_ms() - limits.TIME_BACK_MIN_MS:
             return False
         for record in await self.log.read(head.partition, head.next_offset - 1, 1, 0):
@@ -141,17 +144,17 @@ class TimeCorrection:
             return stamp_ms is None or abs(stamp_ms - record.append_ms) > limits.TIME_BACK_MIN_MS
         return False
 
-    async def _correct(self, partition: int, known: _Known, ahead_ms: int) -> None:
-        known.asked_ms = self.clock.now_ms()
-        appended = await self._append(partition, known.asked_ms)
-        if not known.log_behind:  # else it is said already, and this goes on until that clock is right
+    async def _correct(self, partition: int, state: _Known, ahead_ms: int) -> None:
+        state.asked_ms = self.clock.now_ms()
+        appended = await self._append(partition, state.asked_ms)
+        if not state.log_behind:  # log once: corrections repeat until the log's clock is fixed
             _log.warning("log_time_corrected", partition=partition, ahead_s=ahead_ms // 1000)
             self._last = self.clock.monotonic_s(), ahead_ms
-        known.asked_offset = appended.offset
-        known.log_behind = appended.append_ms < self.clock.now_ms() - limits.TIME_BACK_MIN_MS
+        state.asked_offset = appended.offset
+        state.log_behind = appended.append_ms < self.clock.now_ms() - limits.TIME_BACK_MIN_MS
         if ahead_ms > 0:
             until_s, set_back_ms = self._set_back
-            known.ahead_ms = max(ahead_ms, set_back_ms if self.clock.monotonic_s() < until_s else 0)
+            state.ahead_ms = max(ahead_ms, set_back_ms if self.clock.monotonic_s() < until_s else 0)
 
     async def _append(self, partition: int, now_ms: int) -> Appended:
         body = CorrectTime(await self.ledger.now_ms())
@@ -161,8 +164,10 @@ class TimeCorrection:
         self.metrics.time_corrected()
         return appended
 
-    async def _correct_holds(self, partition: int, known: _Known, ahead_ms: int) -> int:
-        """Let the holds end in time that were made in what is the future again."""
+    async def _correct_holds(self, partition: int, state: _Known, ahead_ms: int) -> int:
+        """Append corrections for holds whose creation time now lies in the future, and return their
+        number.
+        """
         now_ms = self.clock.now_ms()
         after_ms = now_ms + limits.TIME_BACK_MIN_MS
         records: list[Record] = []
@@ -179,5 +184,5 @@ class TimeCorrection:
             )
             records.append(Record(encode_command(envelope)))
         appended = await asyncio.gather(*(self.log.append(partition, record) for record in records))
-        known.asked_offset = max([known.asked_offset, *(each.offset for each in appended)])
+        state.asked_offset = max([state.asked_offset, *(position.offset for position in appended)])
         return len(records)

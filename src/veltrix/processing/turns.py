@@ -14,7 +14,7 @@ from veltrix.domain import limits
 
 
 class Turns:
-    """The wait is limited, so that a stalled partition does not stop the others."""
+    """A lock with a bounded wait, so that a stalled partition does not block the others."""
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
@@ -22,7 +22,7 @@ class Turns:
 
     @asynccontextmanager
     async def take(self) -> AsyncIterator[bool]:
-        """Yield whether another partition was ahead."""
+        """Wait for a turn, and yield whether another partition was ahead."""
         is_behind, has_turn = self._partitions > 0, False
         self._partitions += 1
         try:

@@ -1,4 +1,4 @@
-"""Stores the files that answer questions, within a quota for each organizer.
+"""Stores files uploaded as answers to form questions, within a quota for each organizer.
 
 A file is unused until `answer_files/cleanup.py` has found it in a registration. Anybody can upload, so unused
 files have a smaller quota, of which one network gets only a part.
@@ -29,8 +29,11 @@ _log = get_logger("registration")
 
 
 class AnswerFile(msgspec.Struct):
-    """`commands` have attached the file. `wanted_ms` is when that last happened, or was confirmed.
-    A restore found the file in `registrations`, although the record was older than their commands."""
+    """The metadata of an upload.
+
+    `commands` have attached the file, and `wanted_ms` is its last attachment or confirmed use.
+    `registrations` lists uses that a restore found but the restored record lacked.
+    """
 
     counted_bytes: int
     wanted_ms: int
@@ -41,7 +44,7 @@ class AnswerFile(msgspec.Struct):
 
 
 class _Usage(msgspec.Struct):
-    """`unused` has the size and the uploader's hashed network by file id."""
+    """An organizer's storage use. `unused` maps file ids to their size and the uploader's hashed network."""
 
     used_bytes: int = 0
     unused: dict[str, tuple[int, str]] = {}
@@ -122,7 +125,7 @@ class AnswerFileStore:
         return usage is not None and usage.value.free_bytes(quota_bytes) < limits.ANSWER_FILE_MAX_BYTES
 
     async def read(self, organizer: str, answer: str) -> bytes | None:
-        """None if the file is not stored, or its content is lost."""
+        """Return a file's decrypted content, or None if it is missing or unreadable."""
         file = file_id(answer)
         try:
             parts = sorted(await self._parts.load_all(organizer, about=file), key=lambda part: part.id)
@@ -153,7 +156,7 @@ class AnswerFileStore:
         answers, which never leave the server. Raises `Problem`."""
         body, faults = deepcopy(body), []
         by_shown = {shown_answer(answer): answer for answer in own}
-        by_pointer = {f"/seats/{index}": seat.answers for index, seat in enumerate(body.seats)}
+        by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.seats)}
         for pointer, answers in ({"": body.answers} | by_pointer).items():
             for key in event.spec.form.file_keys:
                 if not answers or not (sent := answers.get(key)):

@@ -28,7 +28,7 @@ from veltrix.web.headers import REPLAYED
 from veltrix.web.operations import Operation
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 
-if TYPE_CHECKING:  # it has an audit log
+if TYPE_CHECKING:  # only needed for annotations
     from veltrix.ports.registration import Ports
 
 _log = get_logger("registration")
@@ -129,11 +129,11 @@ class AuditLog:
                 self._add_from_response(request, operation.name, response)
             return response
 
-        def either(request: HttpRequest) -> Awaitable[Sendable]:
-            """Public requests, by far the most frequent, bypass the wrapper."""
+        def dispatch(request: HttpRequest) -> Awaitable[Sendable]:
+            """Skip the audit for public requests, which are by far the most frequent."""
             return handler(request) if request.key is None else recorded(request)
 
-        return msgspec.structs.replace(operation, handler=either)
+        return msgspec.structs.replace(operation, handler=dispatch)
 
     def add(self, operation: str, key: ApiKey, target: str = "", event: str = "", body: bytes = b"") -> None:
         """Record a change. An empty `target` or `event` is extracted from the response `body`."""

@@ -104,14 +104,16 @@ class BrandingStore:
         return saved
 
     async def share_contact(self, organizer: str, contact: str) -> None:
-        """Make it the e-mail address in the invoice details, if there are any."""
+        """Copy the contact address to the invoice details, if those exist."""
         details = await self._invoice_details.get(organizer, INVOICE_DETAILS_ID)
         if details is not None and details.value.get("email") != contact:
             await self._invoice_details.change(details, details.value | {"email": contact})
 
     async def follow_seller(self, organizer: str, before: dict[str, Any], after: dict[str, Any]) -> None:
-        """The invoice details were saved: the branding follows where it had the same value. A name, contact
-        or address that differs from the seller's stays, because it may be public on purpose."""
+        """Update the branding after the invoice details changed, in the fields where both had the same value.
+
+        A differing name, contact or address stays, because it may be public on purpose.
+        """
         self._recent_details.invalidate(organizer, INVOICE_DETAILS_ID)
         record = await self._records.get(organizer, _ORGANIZER)
         if record is None:

@@ -21,7 +21,7 @@ K = TypeVar("K")
 T = TypeVar("T")
 _log = get_logger("registration")
 _timed_out_s = ContextVar("timed_out_s", default=-inf)
-"""When the current request last waited in vain. A page reads many values, and should wait only once."""
+"""When the current request last timed out. A page reads many values, and should wait only once."""
 
 
 @dataclass(slots=True)
@@ -46,8 +46,11 @@ class FallbackCache(Generic[K, T]):
         self._reads: dict[K, asyncio.Task[T]] = {}
 
     async def get(self, key: K) -> T:
-        """Concurrent callers share one read. Meanwhile they use the expired value if it is at most twice as
-        old as allowed, or if the database is failing."""
+        """Return the value, refreshing it if it has expired.
+
+        Concurrent callers share one read. Meanwhile they get the expired value if it is at most `2 * fresh_s`
+        old, or if the database is failing.
+        """
         entry, now_s = self._entries.get(key), self._now_s()
         if entry is not None and now_s < entry.until_s:
             return entry.value
@@ -112,7 +115,10 @@ class FallbackCache(Generic[K, T]):
 
 
 async def _result_of(task: asyncio.Task[T]) -> T:
-    """Cancelling the caller leaves the task running. `asyncio.shield` would log the task's later error."""
+    """Await a task without cancelling it if the caller is cancelled.
+
+    `asyncio.shield` would log the task's later error.
+    """
     await asyncio.wait([task])
     return task.result()
 

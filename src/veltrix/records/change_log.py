@@ -1,4 +1,4 @@
-"""Stores the changes that have no fact, such as disputes, for an organizer's list of changes.
+"""Stores the changes that are not in the ledger, such as disputes, for an organizer's list of changes.
 
 The changes are numbered without gaps. A writer claims the next number by adding the record with that id, so a
 reader that sees a number also sees all lower ones.

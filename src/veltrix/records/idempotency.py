@@ -47,8 +47,11 @@ _SEED_BYTES: Final = 16
 
 
 class KeyUse(msgspec.Struct, omit_defaults=True):
-    """`status` is 0 until the request has succeeded. `seed` gives the request's secrets only together with
-    the key, which is not stored. `interrupted`: an attempt has ended without a known outcome."""
+    """The stored state of an idempotency key.
+
+    `status` is 0 until the request succeeds. The request's secrets are derived from `seed` and the key, which
+    is not stored. `interrupted` means that an attempt ended with an unknown outcome.
+    """
 
     fingerprint: bytes
     seed: bytes
@@ -126,7 +129,10 @@ class IdempotencyKeys:
             )
 
     async def _handle_generated(self, operation: Operation, request: HttpRequest, key: str) -> HttpResponse:
-        """Nobody can repeat the request before its response has the generated key, so it needs no claim."""
+        """Handle a request with a server-generated key.
+
+        No claim is needed, because clients learn the key only from the response.
+        """
         record = await self._new_record(operation, request, key)
         request.seed = self._hash(record.value.seed, key.encode())
         try:
@@ -144,7 +150,10 @@ class IdempotencyKeys:
         return replace(response, headers=[*response.headers, (b"idempotency-key", f'"{key}"'.encode())])
 
     async def _new_record(self, operation: Operation, request: HttpRequest, key: str) -> Record[KeyUse]:
-        """A key counts for one caller, method and path. A link in the path replaces the API key."""
+        """Build the record of a key, scoped to caller, method and path.
+
+        A link in the path replaces the API key.
+        """
         api_key = request.key if request.params.get("ref", REGISTRATION).startswith(REGISTRATION) else None
         scope = (api_key.id if api_key else "", operation.name, *request.params.values(), key)
         record_id = self._hash(*(part.encode() for part in scope)).hex()[:32]
@@ -163,7 +172,7 @@ class IdempotencyKeys:
         )
 
     async def _content(self, operation: Operation, request: HttpRequest) -> bytes:
-        """The body, which the handler can still read. JSON is made independent of its spelling."""
+        """Return the body for fingerprinting, without consuming it. JSON is canonicalized."""
         if not operation.body:
             return b""
         if operation.body[0].type is None:
@@ -270,8 +279,10 @@ class IdempotencyKeys:
 
 
 def _is_guessable(operation: Operation, request: HttpRequest, key: str) -> bool:
-    """Whether strangers could send the same key. It is not recorded then; handlers with a result refuse
-    it."""
+    """Return whether strangers could send the same key.
+
+    Such keys are not recorded, and handlers with a result refuse them.
+    """
     return request.key is None and operation.open_to is Audience.EVERYBODY and not is_strong_key(key)
 
 

@@ -1,8 +1,8 @@
 """Stores the invitations to events, in encrypted blocks.
 
-An invitation's number names its block and its place there. So a link is one read, and 50,000 invitations are
-200. A revoked or erased invitation leaves its place empty. Who said yes is not stored here: that is a
-registration.
+An invitation's number determines its block and its index there, so resolving a link takes one read, and
+listing 50,000 invitations takes 200. A revoked or erased invitation leaves an empty entry. Acceptances are
+not stored here: they are registrations.
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
 
 
 class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
-    """`person` is the event's hash of the address, and `message` an index into the block's messages. `mails`
+    """One invited person.
+
+    `person` is the event's hash of the address, and `message` an index into the block's messages. `mails`
     are the numbers of the admin actions that have its mails. `announced` is the answer in the last of its
     `announcements` by webhook."""
 
@@ -74,7 +76,10 @@ class Block(msgspec.Struct):
         self.places += invitations
 
     def remove(self, number: int) -> Invitation | None:
-        """Also removes its message if nobody else got it, because that may be about the person."""
+        """Remove and return an invitation.
+
+        Its message is cleared if nobody else got it, because it may be personal.
+        """
         removed = self.get(number)
         if removed is not None:
             self.places[(number - 1) % _SIZE] = None
@@ -94,7 +99,10 @@ class InvitationStore:
         self._records = RecordStore(documents, signer, entropy, KIND, Block)
 
     async def by_link(self, event: Event, text: str) -> LinkedInvitation:
-        """Raises `Problem` unknown_invitation, also for the link of another event."""
+        """Resolve an invitation link.
+
+        Raises `Problem` unknown_invitation if it is invalid or for another event.
+        """
         link = self._signer.read_invitation(text)
         if link is not None and link.event == event.id:
             block = await self.block_of(event.organizer, event.id, link.number)
@@ -108,7 +116,7 @@ class InvitationStore:
         return None if record is None else record.value
 
     async def blocks(self, organizer: str, event: str) -> AsyncIterator[Block]:
-        """The last one first."""
+        """Yield an event's blocks, last block first."""
         async for record in rows_of(self._records.pages(organizer, event=event, size=_BLOCKS_PER_READ)):
             yield record.value
 
@@ -118,13 +126,16 @@ class InvitationStore:
         return _first_number(page[0]) + len(page[0].value.places) - 1 if page else 0
 
     async def next_number(self, event: Event, count: int) -> int:
-        """The first of so many numbers. They fit into the last block or begin a new one, so that `add` is one
-        write. Hold the event's lock until then."""
+        """Return the first of `count` consecutive numbers.
+
+        They fit into the last block or begin a new one, so that `add` is one write. Hold the event's lock
+        until `add` returns.
+        """
         last = await self.last_number(event.organizer, event.id)
         return last + 1 if count <= -last % _SIZE else first_of_next_block(last)
 
     async def add(self, event: Event, first: int, invitations: Sequence[Invitation], message: str) -> None:
-        """Store all of them or none, numbered from `first` on."""
+        """Store the invitations atomically, numbered from `first`."""
         for number, invitation in enumerate(invitations, first):
             invitation.number = number
         if (first - 1) % _SIZE:
@@ -158,10 +169,10 @@ class InvitationStore:
 
 
 def companions_allowed(event: Event, invitation: Invitation) -> int:
-    """The event's own limits apply too."""
+    """Return the invitation's number of companions, capped by the event's ticket limits."""
     spec = event.spec
-    most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
-    return min(invitation.companions, most - 1)
+    max_tickets = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    return min(invitation.companions, max_tickets - 1)
 
 
 def first_of_next_block(number: int) -> int:

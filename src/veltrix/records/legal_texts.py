@@ -11,7 +11,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import RecordStore
 
 LEGAL_TEXTS: Final = ("imprint", "privacy", "terms")
-"""By the names of their links in the branding."""
+"""The names of the texts, which match the link fields of the branding."""
 
 
 def legal_path(organizer: str, name: str) -> str:
@@ -28,7 +28,7 @@ class LegalTextStore:
         return "" if record is None else record.value
 
     async def save(self, organizer: str, name: str, text: str) -> bool:
-        """False after a concurrent change."""
+        """Store a text. Return False after a concurrent change."""
         existing = await self._records.get(organizer, name)
         return await self._records.put(organizer, name, existing, text, self._clock.now_ms())
 

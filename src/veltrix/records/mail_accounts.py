@@ -24,7 +24,10 @@ class MailAccountStore:
         self._records = RecordStore(documents, signer, entropy, _KIND, MailAccount)
 
     async def find(self, organizer: str) -> MailAccount | None:
-        """An account that was encrypted with a lost master key counts as none, and can be replaced."""
+        """Return the organizer's account.
+
+        One encrypted with a lost master key counts as missing, so it can be replaced.
+        """
         try:
             record = await self._records.get(organizer, _ID)
         except DecryptionError:
@@ -36,7 +39,7 @@ class MailAccountStore:
         return [document.organizer for document in await self._documents.due(_KIND, 1, limit)]
 
     async def save(self, organizer: str, account: MailAccount) -> bool:
-        """False after a concurrent change."""
+        """Store the account. Return False after a concurrent change."""
         stored = await self._documents.document(organizer, _KIND, _ID)
         version = 1 if stored is None else stored.version
         record = self._records.new(organizer, _ID, account, self._clock.now_ms(), due_ms=1, version=version)

@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class Ciphertext(NamedTuple):
-    """`content` is encrypted with each of the keys in turn. `owner` and `name` are authenticated with it."""
+    """Content encrypted with each of `key_ids` in turn, with `owner` and `name` as authenticated data."""
 
     key_ids: Sequence[str]
     content: bytes
@@ -26,7 +26,7 @@ class Ciphertext(NamedTuple):
     name: str
 
     def decrypt(self, keys: Mapping[str, bytes]) -> bytes | None:
-        """None if a key is missing. Raises `DecryptionError` for a wrong one."""
+        """Return the plaintext, or None if a key is missing. Raises `DecryptionError` for a wrong key."""
         content = self.content
         for key_id in reversed(self.key_ids):
             if key_id not in keys:
@@ -52,20 +52,23 @@ Transform = Callable[[Ciphertext], Ciphertext]
 
 @dataclass(frozen=True, slots=True)
 class PersonalRecords(Generic[T]):
-    """A kind of such records. `map_ciphertexts` returns a record's value with each ciphertext transformed."""
+    """A store whose records contain personal ciphertexts.
+
+    `map_ciphertexts` returns a record's value with each ciphertext transformed.
+    """
 
     store: RecordStore[T]
     map_ciphertexts: Callable[[Record[T], Transform], T]
 
     def ciphertexts(self, record: Record[T]) -> list[Ciphertext]:
-        found = []
+        collected = []
 
         def collect(ciphertext: Ciphertext) -> Ciphertext:
-            found.append(ciphertext)
+            collected.append(ciphertext)
             return ciphertext
 
         self.map_ciphertexts(record, collect)
-        return found
+        return collected
 
     def key_ids(self, record: Record[T]) -> list[str]:
         return [key_id for ciphertext in self.ciphertexts(record) for key_id in ciphertext.key_ids]

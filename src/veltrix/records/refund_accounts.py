@@ -32,7 +32,7 @@ _Value = TypeVar("_Value")
 
 
 class BankAccount(msgspec.Struct, frozen=True):
-    """`holder` is the account holder's name. The IBAN has no spaces."""
+    """An account holder's name and an IBAN without spaces."""
 
     holder: str
     iban: str
@@ -191,7 +191,9 @@ class RefundAccountStore:
         return await self._open(records, BankAccount)
 
     async def history(self, organizer: str, registration: Registration) -> list[tuple[int, EnteredAccount]]:
-        """When which accounts were entered for the registration's holders, except those who were erased."""
+        """Return (time, account) for each account entered for the registration's holders, except erased
+        holders.
+        """
         key_ids = {former.order: former.box.key_id for former in registration.former_holders or ()}
         key_ids[order_of(registration)] = registration.box.key_id
         keys = await self._vault.keys(list(key_ids.values()))
@@ -272,7 +274,7 @@ class RefundAccountStore:
     async def encrypt(
         self, account: BankAccount, registration: Registration, key_id: str, holder: int, *, entered: bool
     ) -> EncryptedAccount | None:
-        """None if the key was destroyed."""
+        """Encrypt an account for a registration. Return None if the key was destroyed."""
         content = await self._encrypt(account, key_id, registration.event, registration.id)
         return None if content is None else EncryptedAccount(key_id, content, holder, entered)
 

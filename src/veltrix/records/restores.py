@@ -1,5 +1,7 @@
-"""Stores when the data was last restored from a backup. What happened between the two is lost, but may have
-left traces outside: invoices, bank transfers and refunds."""
+"""Stores the time of the last restore from a backup, and what organizers must still review.
+
+Changes after the backup are lost, but may have had external effects: invoices, bank transfers and refunds.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ ALL_EVENTS: Final = "all"
 
 
 class Pause(StrEnum):
-    """What waits for the organizer. The values are kinds of record, whose ids are those of events."""
+    """An activity that is paused after a restore. Each value is a document kind, keyed by event id."""
 
     SALES = "paused_sales"
     DRAW = "paused_draw"
@@ -32,7 +34,7 @@ class Pause(StrEnum):
 
 
 class Restore(msgspec.Struct, frozen=True):
-    """`backup_ms` is the time of the last decision in the backup."""
+    """The times of a restore. `backup_ms` is that of the last decision in the backup."""
 
     backup_ms: int
     restored_ms: int
@@ -44,7 +46,7 @@ class Restore(msgspec.Struct, frozen=True):
 
 
 class RestoreStore:
-    """The records are not encrypted: they have only times, and must outlive a lost master key."""
+    """Stores restores and pauses unencrypted: they contain only times, and must survive a lost master key."""
 
     def __init__(self, documents: Documents) -> None:
         self._documents = documents
@@ -54,7 +56,7 @@ class RestoreStore:
         return None if document is None else msgspec.json.decode(document.content, type=Restore)
 
     async def save(self, restore: Restore) -> None:
-        """Only for `veltrix restore`, which runs alone."""
+        """Record a restore. Not safe for concurrent use; only `veltrix restore` calls it."""
         content, stored = msgspec.json.encode(restore), await self._documents.document(*_KEY)
         if stored is None:
             await self._documents.add([Document(*_KEY, content, restore.restored_ms)])
@@ -97,7 +99,10 @@ class RestoreStore:
     async def paused(
         self, queries: Queries, organizer: str, *, prune: bool = False
     ) -> list[tuple[Event, Pause]]:
-        """`prune` deletes the pauses that have ended otherwise, as when an event was opened."""
+        """Return an organizer's active pauses.
+
+        With `prune`, delete obsolete ones, such as those of reopened events.
+        """
         paused = []
         for pause in Pause:
             selection = Selection(organizer, pause.value)

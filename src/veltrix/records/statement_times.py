@@ -17,11 +17,11 @@ class StatementTimeStore:
         self._records = RecordStore(documents, signer, entropy, "statement_time", int)
 
     async def note(self, organizer: str, events: Sequence[str], now_ms: int) -> None:
-        """For these events, or `ALL_EVENTS`."""
+        """Record a statement import for these event ids, or for `ALL_EVENTS`."""
         for event in events:
             await self._records.update(organizer, event, lambda _: now_ms, now_ms)
 
     async def last_ms(self, event: Event) -> int:
-        """0 before the first import."""
+        """Return the time of the last import that covered the event, or 0 if there was none."""
         records = [await self._records.get(event.organizer, scope) for scope in (ALL_EVENTS, event.id)]
         return max((record.value for record in records if record), default=0)

@@ -1,5 +1,9 @@
-"""Records what the limit on mails to strangers (`commands/mail_limit.py`) has withheld, and who has lifted
-the limit. Registration writes before it appends a command. The records have only keyed hashes."""
+"""Records the mails withheld by the per-recipient limit (`commands/mail_limit.py`), and the mailboxes for
+which the limit was lifted.
+
+The registration service writes these records before it appends a command. Addresses are stored only as keyed
+hashes.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,9 @@ class WithheldMailStore:
         return {record.id: record.value for record in await self._records.latest(organizer, commands)}
 
     async def add_combined(self, organizer: str, mailbox: str, event: str, person: str, now_ms: int) -> None:
-        """Note where the mailbox has tickets, because its `+` variants cannot be searched for."""
+        """Record that a mailbox has tickets for an event, because its `+tag` address variants cannot be
+        searched for.
+        """
         await self._combined.update(
             organizer,
             f"{event} {person}",

@@ -200,8 +200,10 @@ class RegistrationAccess:
         return self.link is None or file.guest_seat == self.seat
 
     def add_preconditions(self, envelope: Envelope) -> None:
-        """Add the link's holder version and seat to a command, for the decider to check. A change of personal
-        data replaces all of that data, so it also requires the registration's version."""
+        """Add the link's holder version and ticket number to a command, for the decider to check.
+
+        A change of personal data replaces all of that data, so it also requires the registration's version.
+        """
         envelope.holder, envelope.seat = self.holder, self.seat
         body = envelope.body
         if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):
@@ -352,7 +354,7 @@ class RegistrationOperations:
         return subject.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
 
     async def confirmation_by_mail(self, subject: RegistrationAccess, code: str) -> ConfirmHold | VerifyEntry:
-        """Raises `Problem` unless the code is that of the contact's mail."""
+        """Build the confirmation command. Raises `Problem` unless the code is from the contact's mail."""
         if not self.is_mail_code(subject, code):
             raise Problem("wrong_mail_code")
         registration = subject.registration
@@ -379,12 +381,14 @@ class RegistrationOperations:
         self, request: HttpRequest, body: CancelBody, subject: RegistrationAccess
     ) -> JsonResponse[Changed]:
         await self.check_cancellable_separately(subject)
-        suspicious, asks = body.suspicious or UNSET, body.unless_confirmed or UNSET
-        if (suspicious or asks) and subject.link is not None:
+        suspicious, conditional = body.suspicious or UNSET, body.unless_confirmed or UNSET
+        if (suspicious or conditional) and subject.link is not None:
             raise Problem("organizers_only")
-        if asks and not await self._submitter.origins.can_verify(subject.entry):
+        if conditional and not await self._submitter.origins.can_verify(subject.entry):
             raise Problem("no_mail_account")
-        command = Cancel(subject.registration.id, body.seat, suspicious=suspicious, unless_confirmed=asks)
+        command = Cancel(
+            subject.registration.id, body.seat, suspicious=suspicious, unless_confirmed=conditional
+        )
         return await self.submit_action(request, "cancel", subject, command, body)
 
     @change_operation(
@@ -711,7 +715,7 @@ class RegistrationOperations:
 
         If the link is genuine but the ledger has no such registration, a failover lost the commit. The log
         still has the command and it will be decided again, so the response is 503, not 404. It is 404 if the
-        registration was deleted, as those from practice mode are, or lost with a restore.
+        registration was deleted, as those from test mode are, or lost with a restore.
         """
         if text[: len(SEAT_LINK_PREFIX)].lower() == SEAT_LINK_PREFIX:
             return await self._resolve_seat_link(text)

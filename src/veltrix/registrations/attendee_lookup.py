@@ -1,4 +1,4 @@
-"""Finds a person's registrations and seats in an event by e-mail address.
+"""Finds a person's registrations and tickets in an event by e-mail address.
 
 Attendees whom a contact registered appear only in encrypted data, so no database index can find them. All
 registrations of the event are decrypted instead, in small batches, yielding to other requests in between.
@@ -33,16 +33,16 @@ def email_matcher(email: str) -> EmailMatcher:
     """A predicate that accepts this address in any spelling."""
     canonical = stored_email_forms(email)[:1]
 
-    def same(other: str | None) -> bool:
+    def matches(other: str | None) -> bool:
         return other is not None and stored_email_forms(other)[:1] == canonical != ()
 
-    return same
+    return matches
 
 
 def seats_of_person(registration: Registration, decrypted: PersonalData, matches: EmailMatcher) -> list[int]:
-    """The numbers of a person's seats in a registration.
+    """The numbers of a person's tickets in a registration.
 
-    Attendees have the seats that name them or were transferred to them; the contact has the remaining ones.
+    Attendees have the tickets that name them or were transferred to them; the contact has the remaining ones.
     Add-ons belong to their ticket.
     """
     person = decrypted.person
@@ -69,13 +69,13 @@ async def find_registrations(
     queries: Queries, vault: Vault, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
 ) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
     """The registrations in which a person is contact or attendee, in order of arrival, with their decrypted
-    data and the numbers of the person's seats."""
+    data and the numbers of the person's tickets."""
     async for page in scan_registrations(queries, row_filter, limits.PAGE_MAX_ROWS, after_arrival):
         for batch in small_batches(page):
             for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
-                seats = seats_of_person(registration, decrypted, matches)
-                if seats or (decrypted.person is not None and matches(decrypted.person.email)):
-                    yield registration, decrypted, seats
+                ticket_numbers = seats_of_person(registration, decrypted, matches)
+                if ticket_numbers or (decrypted.person is not None and matches(decrypted.person.email)):
+                    yield registration, decrypted, ticket_numbers
             await asyncio.sleep(0)
 
 

@@ -224,7 +224,7 @@ class CorrectionOperations:
             raise Problem("person_erased")
         form, version, old_person = subject.entry.event.spec.form, decrypted.form_version, decrypted.person
         answers_changed = (
-            body.form_version is not None or body.answers or any(seat.answers for seat in body.seats)
+            body.form_version is not None or body.answers or any(change.answers for change in body.seats)
         )
         if answers_changed:
             version = body.form_version or (version if version >= form.min_version else form.version)
@@ -242,19 +242,22 @@ class CorrectionOperations:
         self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity, data: PersonalData
     ) -> ChangeBody:
         """Check the limits of the new answers, and attach their files. Raises `Problem`."""
-        event, seats = subject.entry.event, (seat.answers for seat in body.seats)
-        if faults := [*check_limits(event.spec.form, event.spec.starts_local, body.answers, seats)]:
+        event, ticket_answers = subject.entry.event, (change.answers for change in body.seats)
+        if faults := [*check_limits(event.spec.form, event.spec.starts_local, body.answers, ticket_answers)]:
             raise invalid_body(*faults)
         files = requested_files(event.spec.form, subject.registration, data)
-        own = {file.answer for file in files if subject.may_read(file)}
+        readable_files = {file.answer for file in files if subject.may_read(file)}
         command_id = self._submitter.command_id(request, subject.entry)
-        return await self._files.attach(event, command_id, body, own)
+        return await self._files.attach(event, command_id, body, readable_files)
 
     async def _build_correction(
         self, person: Person, version: int, subject: RegistrationAccess, request: RequestIdentity
     ) -> Transfer:
-        """The organizer can correct the address in any status: money can arrive at any time, and whoever has
-        the link can name the account for its refund."""
+        """Build the command that corrects the contact's address.
+
+        Organizers may do so in any status, because money can arrive at any time, and whoever has the link can
+        name the refund account.
+        """
         occurrence = BookedOccurrence(subject.registration, subject.entry.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
@@ -319,7 +322,7 @@ class CorrectionOperations:
     ) -> ChangeAnswers:
         """Build the command for a change through the link of a single ticket, which affects only its
         attendee's data."""
-        cached_event, seat_number = subject.entry, subject.seat or 0
+        cached_event, ticket_number = subject.entry, subject.seat or 0
         is_claiming = subject.is_unclaimed
         if old_person is None and not is_claiming:
             raise Problem("person_erased")
@@ -347,12 +350,12 @@ class CorrectionOperations:
         record_permissions(new_person, form, form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         if body.answers or is_claiming:
-            categories = subject.registration.categories_of(seat_number)
+            ticket_types = subject.registration.categories_of(ticket_number)
             form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
             answers = _answers_to_validate(
-                form, QuestionScope.SEAT, new_person.answers, old_person.answers, categories
+                form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
             )
-            form_faults = check_answers(form_with_old_choices, {}, [answers], [categories])
+            form_faults = check_answers(form_with_old_choices, {}, [answers], [ticket_types])
             faults += [
                 fault._replace(field=fault.field.removeprefix("/seats/0"))
                 for fault in form_faults
@@ -421,20 +424,20 @@ class CorrectionOperations:
         new_person.decline_note, new_person.combined = old_person.decline_note, old_person.combined
         new_person.metadata = _merged(old_person.metadata, body.metadata)
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
-        seat_count = len(registration.seats)
-        attendees = _padded(old_person.attendees, seat_count)
-        seat_answers = _padded(old_person.seat_answers, seat_count)
+        ticket_count = len(registration.seats)
+        attendees = _padded(old_person.attendees, ticket_count)
+        ticket_answers = _padded(old_person.seat_answers, ticket_count)
         for index, change in enumerate(body.seats):
-            faults += self._change_seat(f"/seats/{index}", change, subject, attendees, seat_answers)
+            faults += self._change_seat(f"/seats/{index}", change, subject, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
-        new_person.seat_answers = seat_answers if any(seat_answers) else []
+        new_person.seat_answers = ticket_answers if any(ticket_answers) else []
         record_permissions(new_person, form, version or form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         faults += check_texts("/metadata", new_person.metadata)
         faults += _check_size(new_person)
         if version == form.version:
             form = form.with_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
-            faults += _check_form(form, registration, body, old_person, new_person.answers, seat_answers)
+            faults += _check_form(form, registration, body, old_person, new_person.answers, ticket_answers)
         if faults:
             raise invalid_body(*faults)
         return new_person
@@ -447,7 +450,9 @@ class CorrectionOperations:
         attendees: list[Attendee | None],
         answers: list[dict[str, FormAnswer] | None],
     ) -> list[FieldFault]:
-        """Apply one seat's change to `attendees` and `answers` in place. Returns its validation errors."""
+        """Apply one ticket's change to `attendees` and `answers` in place, and return its validation
+        errors.
+        """
         registration, form = subject.registration, subject.entry.event.spec.form
         indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
         if not indexes or registration.seats[indexes[0]].box is not None:
@@ -467,17 +472,20 @@ class CorrectionOperations:
 
 
 def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
-    """What a client has edited in a registration that it sends back. The rest may not be writable, such as a
-    guest's ticket, an uploaded file or a withdrawn consent."""
+    """Return only the edits in a full registration that a client sent back.
+
+    The unchanged fields may not be writable, such as a guest's ticket, an uploaded file or a withdrawn
+    consent.
+    """
     if body.id != shown.id:
         raise invalid_body(FieldFault("/id", "wrong_value", {"expected": shown.id}))
     current = without_read_only(msgspec.to_builtins(shown), ChangeBody, RegistrationOut)
     edited = _edited(msgspec.to_builtins(body), current)
-    seats = {seat["number"]: seat for seat in current["seats"]}
+    current_tickets = {ticket["number"]: ticket for ticket in current["seats"]}
     edited["seats"] = [
-        change | {"number": seat["number"]}
-        for seat in edited.get("seats", ())
-        if (change := _edited(seat, seats.get(seat["number"], {})))
+        change | {"number": ticket["number"]}
+        for ticket in edited.get("seats", ())
+        if (change := _edited(ticket, current_tickets.get(ticket["number"], {})))
     ]
     return msgspec.convert(edited, ChangeBody)
 
@@ -494,7 +502,7 @@ def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
 
 
 def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) -> bool:
-    """Whether the change replaces a name. A companion without one can still get it."""
+    """Return whether the change replaces an existing name. Naming an unnamed companion does not count."""
     contact, tickets = data.person, subject.registration.seats
     attendees = dict(
         zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
@@ -507,11 +515,11 @@ def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) 
     }
     if contact is not None:
         names = {None: contact.name, tickets[0].number: contact.name} | names
-    wanted = {} if body.contact is None or body.contact.name is None else {subject.seat: body.contact.name}
+    new_names = {} if body.contact is None or body.contact.name is None else {subject.seat: body.contact.name}
     for change in body.seats:
         if change.attendee is not UNSET:
-            wanted[change.number] = change.attendee.name if change.attendee else names.get(None, "")
-    return any(name.strip() != names[number] for number, name in wanted.items() if number in names)
+            new_names[change.number] = change.attendee.name if change.attendee else names.get(None, "")
+    return any(name.strip() != names[number] for number, name in new_names.items() if number in names)
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:
@@ -531,7 +539,10 @@ def _drop_obsolete_answers(person: Person, form: Form) -> Person:
 
 
 def _blocks_change(fault: FieldFault, form: Form, changed: Collection[str]) -> bool:
-    """An answer that was already missing or superfluous does not block changes to unrelated answers."""
+    """Return whether a fault blocks the change.
+
+    An answer that was already missing or superfluous does not block unrelated changes.
+    """
     key = fault.field.rpartition("/")[2]
     return (
         fault.code not in (*UNANSWERED, NOT_ASKED)

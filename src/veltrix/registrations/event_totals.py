@@ -32,8 +32,8 @@ class EventTotals:
         hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
         self._hours[hour] += times
         if registration.status in ACTIVE:
-            for category in {ticket.category for ticket in registration.seats if ticket.active}:
-                counts["with_ticket"][category] += times
+            for ticket_type in {ticket.category for ticket in registration.seats if ticket.active}:
+                counts["with_ticket"][ticket_type] += times
         for ticket in registration.seats:
             if ticket.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
                 counts["taken" if seated else "waiting"][ticket.category] += times

@@ -30,7 +30,7 @@ _ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired", "declined
 
 
 class _Row(NamedTuple):
-    """The source of one row: a registration (`of`) with all its tickets and add-ons, or with one ticket and
+    """The source of one row: a registration with all its tickets and add-ons, or with one ticket and
     its add-ons. `called_off`: the event is cancelled."""
 
     of: RegistrationOut
@@ -46,14 +46,14 @@ _CellGetter = Callable[[_Row], Any]
 
 
 def place_columns(spec: EventSpec) -> list[str]:
-    """The columns beside the category that an import needs to restore the event's tickets."""
+    """Return the columns, besides the ticket type, that an import needs to restore the event's tickets."""
     has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
     used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons}
     return [name for name, is_used in used.items() if is_used]
 
 
 def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
-    """The values of a row's seats, separated by semicolons. An add-on names its ticket by position."""
+    """The values of a row's tickets, separated by semicolons. An add-on names its ticket by position."""
     positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
     values = (
         positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)
@@ -103,7 +103,7 @@ class ReadableRows:
     ) -> Iterator[list[Any]]:
         """The rows of a registration, without tickets that were cancelled individually. `called_off`: the
         event is cancelled."""
-        active = [seat for seat in seats if seat.status == "active"] or (
+        active = [item for item in seats if item.status == "active"] or (
             list(seats) if registration.status in _ENDED_STATUSES else []
         )
         if not self._by_ticket:
@@ -111,7 +111,7 @@ class ReadableRows:
             return
         for ticket in active:
             if ticket.addon_to is None:
-                addons = [seat for seat in active if seat.addon_to == ticket.number]
+                addons = [item for item in active if item.addon_to == ticket.number]
                 yield [cell(_Row(registration, (ticket, *addons), called_off)) for cell in self._cells]
 
     def _questions(self) -> list[Question]:
@@ -144,7 +144,7 @@ class ReadableRows:
             yield "spot", self._format_spots
         yield "extras", lambda row: self._format_tickets(row.seats[1:])
         yield "status", self._format_status
-        yield "price", lambda row: sum(seat.amount_minor for seat in row.seats)
+        yield "price", lambda row: sum(ticket.amount_minor for ticket in row.seats)
         if self._spec.payment is not None:
             yield "reference", _balance_cell(lambda payment: payment.reference)
         yield "checked_in", lambda row: row.ticket.checked_in_at
@@ -160,13 +160,13 @@ class ReadableRows:
         is_unpaid = row.of.payment and row.of.payment.due_minor > 0 and row.of.status == "confirmed"
         return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
 
-    def _format_tickets(self, seats: Iterable[SeatRow]) -> str:
-        """The category titles, with a count where there are several: "2 x Regular, Student"."""
-        counts = Counter(self._title(seat.kind) for seat in seats)
+    def _format_tickets(self, tickets: Iterable[SeatRow]) -> str:
+        """The ticket type titles, with a count where there are several: "2 x Regular, Student"."""
+        counts = Counter(self._title(ticket.kind) for ticket in tickets)
         return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
 
     def _format_spots(self, row: _Row) -> str:
-        return spots_label([seat.spot for seat in row.seats if seat.spot], self._language)
+        return spots_label([ticket.spot for ticket in row.seats if ticket.spot], self._language)
 
     def _format_payments(self, payment: BalanceOut) -> str:
         """The amount and source of each payment."""

@@ -1,4 +1,4 @@
-"""Exports an event's registrations or seats as NDJSON, CSV or an .xlsx workbook.
+"""Exports an event's registrations or tickets as NDJSON, CSV or an .xlsx workbook.
 
 Serves direct downloads and background export jobs. Registrations are read and decrypted one page at a time,
 so memory use does not depend on the size of the event.
@@ -278,7 +278,7 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
 
 
 def _place_columns(spec: EventSpec, by: str) -> list[str]:
-    """When and where a ticket is for, and which ticket an add-on belongs to."""
+    """Return the names of the columns for time slot, reserved seat and an add-on's ticket."""
     columns = place_columns(spec)
     if by == "seat" and spec.slot_rows:
         columns.insert(1, "slot_starts_at")

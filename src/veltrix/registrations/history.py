@@ -250,7 +250,7 @@ class HistoryOperations:
         actors = await asyncio.gather(*(self._find_actor(fact, audit_entries) for fact in facts))
         for numbered, (by, name) in zip(facts, actors, strict=True):
             fact, registration = numbered.fact, numbered.fact.registration
-            assert registration is not None, "only these were searched"
+            assert registration is not None, "only facts about a registration are loaded"
             _, paid_minor = recorded_amounts(registration)
             amount_minor, paid_before_minor = _amount_minor(fact, paid_minor - paid_before_minor), paid_minor
             if fact.reason in _BOOKKEEPING:
@@ -286,7 +286,10 @@ class HistoryOperations:
 
 
 def _money_reason(fact: Fact) -> str | UnsetType:
-    """A fact that another mail announces has the reason `date_changed`; its entries say what happened."""
+    """Return the reason to show for a money change.
+
+    For `date_changed` facts, it is derived from their journal entries.
+    """
     if fact.reason != DATE_CHANGED or not fact.entries:
         return _MONEY_REASONS.get(fact.reason, UNSET)
     kinds = {entry.kind for entry in fact.entries}
@@ -296,11 +299,11 @@ def _money_reason(fact: Fact) -> str | UnsetType:
 
 
 def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
-    """The money that a fact retained or released by decision, or else brought to its registration.
+    """Return the amount that a fact retained or released by decision, or else the net amount received.
 
-    Facts of old rules and of practice mode have no entries, so the change of the amount paid stands in.
+    Facts of old rules and of test mode have no journal entries, so the change in the amount paid is used.
     """
-    assert fact.registration is not None, "only these were searched"
+    assert fact.registration is not None, "only facts about a registration are loaded"
     if fact.registration.account is UNSET or fact.registration.is_practice:
         return paid_change_minor if fact.kind in _PAYMENT_FACTS else 0
     reason = _money_reason(fact)

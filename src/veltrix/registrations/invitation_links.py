@@ -21,7 +21,10 @@ class InvitationLinks:
         self._store = store
 
     async def verify(self, event: Event, link: str, person: str) -> Invited:
-        """Raises `Problem`. The tickets go to the invited address, whoever the mail was forwarded to."""
+        """Verify that the link invites this person, or raise `Problem`.
+
+        A forwarded link works only with the invited address.
+        """
         invitation, _ = await self._store.by_link(event, link)
         if invitation.person != person:
             raise invalid_body(FieldFault("/contact/email", "invited_email"))
@@ -31,7 +34,9 @@ class InvitationLinks:
         return Invited(invitation.number, invitation.companions, tuple(order.id for order in applications))
 
     async def allowance(self, event: Event, registration: Registration) -> Allowance | None:
-        """None unless the invited person still holds the registration, and the invitation still exists."""
+        """Return the companion allowance of a registration's invitation, or None if the invitation is gone
+        or the invitee no longer holds the registration.
+        """
         if not (number := registration.invitation):
             return None
         block = await self._store.block_of(event.organizer, event.id, number)

@@ -97,11 +97,13 @@ class RegistrationListOperations:
         cursor_scope = f"{cached_event.event.id}?{query.get('status', '')}&{person}{other_filters}"
         after_arrival = parse_cursor(query, "registrations", cursor_scope, int)
         after_arrival = -1 if after_arrival is None else after_arrival
-        seats: dict[str, list[int]] = {}
+        ticket_numbers: dict[str, list[int]] = {}
         if email is None:
             registrations = await self._queries.registrations(row_filter, after_arrival, limit + 1)
         else:
-            seats, registrations = await self._find_by_email(row_filter, email, after_arrival, limit + 1)
+            ticket_numbers, registrations = await self._find_by_email(
+                row_filter, email, after_arrival, limit + 1
+            )
         page = registrations[:limit]
         next_cursor = (
             encode_cursor("registrations", cursor_scope, page[-1].arrival)
@@ -110,7 +112,7 @@ class RegistrationListOperations:
         )
         rows = await self._build_rows(cached_event, page)
         for row in rows:
-            row.matching_seats = seats.get(row.id, UNSET)
+            row.matching_seats = ticket_numbers.get(row.id, UNSET)
         return RegistrationPage(rows, next_cursor)
 
     async def _search(self, cached_event: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:
@@ -142,15 +144,15 @@ class RegistrationListOperations:
     async def _find_by_email(
         self, row_filter: Filter, email: str, after_arrival: int, limit: int
     ) -> tuple[dict[str, list[int]], list[Registration]]:
-        """The registrations in which a person is contact or attendee, and the numbers of their seats."""
-        seats: dict[str, list[int]] = {}
+        """The registrations in which a person is contact or attendee, and the numbers of their tickets."""
+        ticket_numbers: dict[str, list[int]] = {}
         registrations: list[Registration] = []
         async with aclosing(
             find_registrations(self._queries, self._vault, row_filter, email_matcher(email), after_arrival)
         ) as matching:
             async for registration, _, numbers in matching:
-                seats[registration.id] = numbers
+                ticket_numbers[registration.id] = numbers
                 registrations.append(registration)
                 if len(registrations) == limit:
                     break
-        return seats, registrations
+        return ticket_numbers, registrations

@@ -61,12 +61,11 @@ them could equal a short name."""
 
 @dataclass(slots=True)
 class _IndexEntry:
-    """A registration, its searchable text, and its answers and metadata as pairs of a key and a folded text.
-    `codes` are its id and payment reference, each at the beginning of a line.
+    """A registration with its searchable text, and its answers and metadata as (key, folded text) pairs.
 
-    `statement` and its `payment_states` are cached because computing them would dominate a search. `given`
-    are the answers that reports count; None if the registration was cancelled while waitlisted, which reports
-    ignore.
+    `codes` are its id and payment references, each at the start of a line. `statement` and `payment_states`
+    are cached because computing them would dominate a search. `report_answers` is None if the registration
+    was cancelled while waitlisted, which reports ignore.
     """
 
     registration: Registration
@@ -104,7 +103,7 @@ class _EventIndex:
     report: ReportTotals = field(default_factory=ReportTotals)
     loading: asyncio.Task[None] | None = None
     movements: list[Movement] | None = None
-    """The newest first; None if an entry has changed since they were listed."""
+    """The cached payments and refunds, newest first; None after an entry has changed."""
 
     def count(self, entry: _IndexEntry) -> None:
         """Give an entry its statement, and add it to the totals."""
@@ -187,7 +186,7 @@ class PeopleIndex:
             row_filter = replace(row_filter, payments=None)
         if row_filter != Filter(row_filter.event):
             entries = [entry for entry in entries if row_filter.matches(entry.registration)]
-        if index.event is not None and index.event.spec.draw is not None:  # it changes arrival numbers
+        if index.event is not None and index.event.spec.draw is not None:  # a draw changes arrival numbers
             order = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
             entries.sort(key=attrgetter(order), reverse=True)
         page = entries[query.offset :][: query.limit]
@@ -482,7 +481,7 @@ def _searchable_texts(person: Person) -> Iterable[str]:
 
 
 def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tuple[str, str]]:
-    """The answers for the registration and its active seats, as text."""
+    """The answers for the registration and its active tickets, as text."""
     person = data.person
     answer_sets = [] if person is None else [person.answers]
     for index, ticket in enumerate(registration.seats if person is not None or data.seats else ()):

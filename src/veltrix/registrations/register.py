@@ -124,7 +124,7 @@ def validate_registration(
 
 
 def add_seat_choices(body: RegisterBody, register: Register) -> None:
-    """Copy the add-ons, time slots, wished seats and chosen prices to the command."""
+    """Copy the add-ons, time slots, requested seats and chosen prices to the command."""
     if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.seats):
         addons = [(index, *addon) for index, ticket in enumerate(body.seats) for addon in ticket.all_addons()]
         register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
@@ -390,7 +390,7 @@ class RegisterHandler:
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
         form, email, form_version = self._validate(event, body, source, incomplete, instead_of is not None)
-        if dates == 1 and instead_of is None:  # other dates may have other plans
+        if dates == 1 and instead_of is None:  # other dates may have other seating plans
             _check_wishes(event, body)
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
@@ -484,7 +484,7 @@ class RegisterHandler:
         guest's data under its own key.
 
         `contact_email` is the contact's canonical address, `bound_to` the command id and the form version.
-        Returns one item per seat; None if there are no guests or the partition's rules version does not
+        Returns one item per ticket; None if there are no guests or the partition's rules version does not
         support them.
         """
         event_id = cached_event.event.id

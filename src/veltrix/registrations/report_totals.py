@@ -35,9 +35,9 @@ _QUARTER_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
-everybody who answered the question, and as a category all categories."""
+everybody who answered the question, and as a ticket type all types."""
 _SEATED, _WAITING, _CANCELLED = 0, 2, 3
-"""The state of a seat, which is also the index of its counter in a sales row (the field order of `Sales`)."""
+"""Ticket states, each also the index of its counter in a sales row (the field order of `Sales`)."""
 _UNPAID: Final = 1
 _AMOUNT: Final = 4
 _EVERYBODY: Final = (_ANY, _ANY)
@@ -50,16 +50,20 @@ ReportAnswers = tuple[tuple[AnswerPair, ...], ...]
 
 
 class _AnswerGroup(NamedTuple):
-    """Registrations or tickets whose answers are counted together, because they have the same seats. `places`
-    are pairs of a category and a seat state. There are few such groups, so counting is fast."""
+    """Registrations or tickets whose answers are counted together, because they have the same `places`: pairs
+    of a ticket type and a state.
+
+    There are few such groups, so counting is fast.
+    """
 
     ticket: bool
     places: tuple[tuple[str, int], ...]
     unpaid: bool
 
     def best_state(self, category: str) -> int | None:
-        """The best state (seated before waiting) of the group's seats in this category; None if it has
-        none."""
+        """Return the best state (seated before waiting) of the group's tickets of this type, or None if it
+        has none.
+        """
         states = [state for key, state in self.places if category in (_ANY, key)]
         return min(states) if states else None
 
@@ -78,30 +82,30 @@ class ReportTotals:
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_S
         tickets: dict[int, list[tuple[str, int]]] = {}
-        for seat in registration.seats:
-            state = _seat_state(registration, seat)
+        for item in registration.seats:
+            state = _seat_state(registration, item)
             if state is None:
                 continue
-            is_ticket = seat.admits
-            row = self._sales.setdefault((quarter, seat.category, is_ticket), [0] * 5)
+            is_ticket = item.admits
+            row = self._sales.setdefault((quarter, item.category, is_ticket), [0] * 5)
             row[state] += times
             if state == _SEATED:
                 row[_UNPAID] += times * unpaid
-                row[_AMOUNT] += times * (seat.price_minor - _test_money_minor(registration, seat))
+                row[_AMOUNT] += times * (item.price_minor - _test_money_minor(registration, item))
             if state != _CANCELLED:
-                ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
-                tickets.setdefault(ticket, []).append((seat.category, state))
+                ticket_number = item.number if item.addon is UNSET else item.addon.ticket
+                tickets.setdefault(ticket_number, []).append((item.category, state))
         if not tickets:
             return
-        all_seats = tuple(
-            sorted({seat_state for seat_states in tickets.values() for seat_state in seat_states})
+        all_states = tuple(
+            sorted({item_state for item_states in tickets.values() for item_state in item_states})
         )
         self._count(
-            _AnswerGroup(False, all_seats, unpaid), report_answers[0] if report_answers else (), times
+            _AnswerGroup(False, all_states, unpaid), report_answers[0] if report_answers else (), times
         )
-        for number, seat_states in enumerate(tickets.values(), start=1):
+        for number, item_states in enumerate(tickets.values(), start=1):
             answers = report_answers[number] if number < len(report_answers) else ()
-            self._count(_AnswerGroup(True, tuple(seat_states), unpaid), answers, times)
+            self._count(_AnswerGroup(True, tuple(item_states), unpaid), answers, times)
 
     def _count(self, group: _AnswerGroup, answers: tuple[AnswerPair, ...], times: int) -> None:
         counts = self._answers[group]
@@ -192,7 +196,7 @@ def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
 
 
 def _number(answer: AnswerValue) -> float:
-    """Pages and imports store numbers as text. Any other text counts as zero."""
+    """Convert an answer to a number, which pages and imports store as text. Other text counts as zero."""
     if not isinstance(answer, str):
         return answer
     number = answer_number(answer) or 0
@@ -216,7 +220,7 @@ def _seat_state(registration: Registration, ticket: Ticket) -> int | None:
 
 
 def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
-    """The part of a seat's price that was paid with a test key."""
+    """The part of a ticket's price that was paid with a test key."""
     account = registration.account
     if account is UNSET or not (tests := account.test_payments):
         return 0

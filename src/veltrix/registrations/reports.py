@@ -1,4 +1,4 @@
-"""An event's report: sales by category and by day, and counts of form answers. GET /v1/events/{event}/report.
+"""An event's report: sales by ticket type (`category` in the API) and by day, and counts of form answers.
 
 The counts come from the search index; this module adds labels, tax and the number of missing answers.
 """
@@ -118,9 +118,9 @@ class ReportOperations:
     async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
         """The report of an event. Raises `Problem` for an unknown category."""
         category = query.get("category", "")
-        category_keys = [category_spec.key for category_spec in event.spec.categories]
-        if "category" in query and category not in category_keys:
-            raise invalid_query("category", "wrong_value", expected=", ".join(category_keys))
+        ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
+        if "category" in query and category not in ticket_type_keys:
+            raise invalid_query("category", "wrong_value", expected=", ".join(ticket_type_keys))
         counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, category))
         return Report(
             event.id,
@@ -128,8 +128,8 @@ class ReportOperations:
             event.spec.categories[0].currency,
             category or None,
             [
-                _sales_of(category_spec, counts.sales.get(category_spec.key, Sales()), language)
-                for category_spec in event.spec.categories
+                _sales_of(ticket_type, counts.sales.get(ticket_type.key, Sales()), language)
+                for ticket_type in event.spec.categories
             ],
             [
                 DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor)
@@ -148,7 +148,7 @@ def included_tax(amount_minor: int, tax_bp: int) -> int:
 
 
 def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
-    """The tax included in a category's total sales. Parts of its price can have their own tax rates."""
+    """The tax included in a ticket type's total sales. Parts of its price can have their own rates."""
     parts = part_prices(ticket_type, amount_minor)
     taxes = [
         included_tax(part_minor, tax_part.rate_bp)
@@ -212,9 +212,9 @@ def _unanswered(
     total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
     if question.asked_with:
         ticket_keys = {
-            category_spec.key
-            for category_spec in event.spec.categories
-            if category_spec.addon_to is None and category_spec.admits
+            ticket_type.key
+            for ticket_type in event.spec.categories
+            if ticket_type.addon_to is None and ticket_type.admits
         }
         if (
             category

@@ -1,4 +1,4 @@
-"""Builds the rows that lists, exports and printouts show: registrations or seats, with decrypted personal
+"""Builds the rows that lists, exports and printouts show: registrations or tickets, with decrypted personal
 data and the organizer's notes."""
 
 from __future__ import annotations
@@ -102,13 +102,13 @@ class RegistrationRows:
     async def build_pages(
         self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
     ) -> AsyncIterator[Sequence[RegistrationOut | SeatRow]]:
-        """Pages of rows: one row per seat if `by` is "seat", otherwise one per registration."""
+        """Pages of rows: one row per ticket if `by` is "seat", otherwise one per registration."""
         spec = cached_event.event.spec
         async for page in pages:
             rows = await self.build(cached_event, page)
             if by == "seat":
-                yield [seat for registration, (row, decrypted) in zip(page, rows, strict=True)
-                       for seat in self.seat_rows(spec, registration, row, decrypted)]  # fmt: skip
+                yield [ticket_row for registration, (row, decrypted) in zip(page, rows, strict=True)
+                       for ticket_row in self.seat_rows(spec, registration, row, decrypted)]  # fmt: skip
             else:
                 yield [row for row, _ in rows]
 
@@ -117,13 +117,13 @@ class RegistrationRows:
     ) -> list[SeatRow]:
         contact = row.contact or None
         rows = []
-        for ticket, seat_out in zip(registration.seats, row.seats, strict=True):
-            attendee = seat_out.attendee or None
+        for ticket, ticket_out in zip(registration.seats, row.seats, strict=True):
+            attendee = ticket_out.attendee or None
             ticket_code = None
             if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:
                 ticket_code = self._signer.ticket(registration.event, ticket.number, ticket.holder)
             has_own_holder = (
-                seat_out.number in decrypted.seats
+                ticket_out.number in decrypted.seats
             )  # a guest's or transferred ticket, not the contact's
             holder = attendee if has_own_holder else attendee or contact
             rows.append(
@@ -131,27 +131,27 @@ class RegistrationRows:
                     row.id,
                     row.arrival,
                     row.status,
-                    seat_out.number,
-                    seat_out.category,
-                    seat_out.status,
-                    seat_out.price.amount_minor,
-                    seat_out.price.currency,
+                    ticket_out.number,
+                    ticket_out.category,
+                    ticket_out.status,
+                    ticket_out.price.amount_minor,
+                    ticket_out.price.currency,
                     ticket_code,
-                    seat_out.checked_in_at or None,
+                    ticket_out.checked_in_at or None,
                     holder.name if holder else None,
                     holder.email if holder else None,
                     contact.name if contact else None,
                     contact.email if contact else None,
                     attendee is None if has_own_holder else bool(row.erased),
-                    (row.answers or {}) | (seat_out.answers or {}),
+                    (row.answers or {}) | (ticket_out.answers or {}),
                     row.metadata or {},
-                    seat_out.addon_to or None,
+                    ticket_out.addon_to or None,
                     row.note or "",
                     row.tags or [],
                     days_attended(spec, ticket) if spec.days else UNSET,
                     ticket.slot,
                     format_timestamp(slot.starts_ms) if (slot := find_slot(spec, ticket.slot)) else UNSET,
-                    seat_out.spot,
+                    ticket_out.spot,
                 )
             )
         return rows

@@ -1,4 +1,7 @@
-"""The operation that gives tickets other reserved seats."""
+"""The API operation that moves tickets to other reserved seats.
+
+In the API, `seat` is a ticket's number and `spot` is the reserved seat.
+"""
 
 from __future__ import annotations
 
@@ -50,9 +53,9 @@ class SeatChanges:
     async def change(
         self, request: HttpRequest, body: SpotsBody, subject: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        seats, spots = (
+        ticket_numbers, seat_keys = (
             tuple(choice.seat for choice in body.seats),
             tuple(choice.spot for choice in body.seats),
         )
-        command = ChangeSeats(subject.registration.id, seats, spots)
+        command = ChangeSeats(subject.registration.id, ticket_numbers, seat_keys)
         return await self._registrations.submit_action(request, "spots", subject, command, body)

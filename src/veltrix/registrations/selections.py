@@ -164,7 +164,9 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
 
 
 def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
-    """Whether release 0.7.0 would refuse the selection, so that it cannot be stored under a pin."""
+    """Return whether release 0.7.0 would refuse the selection, which then cannot be stored while the rules
+    version is pinned.
+    """
     statuses = parameters.get("status", "").split(",")
     return "suspicious" in parameters or not _NEWER_STATUSES.isdisjoint(statuses)
 
@@ -205,8 +207,8 @@ def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
 def _search_text(signer: Signer, event: Event, text: str) -> str:
     """A pasted ticket code or payment reference as the index has it. Other texts are unchanged."""
     for code in map(compact_code, (find_ticket_code(text) or "", *bare_codes(text))):
-        if (seat := signer.seat_of(code)) is not None:
-            return f"#{seat}#"
+        if (ticket_number := signer.seat_of(code)) is not None:
+            return f"#{ticket_number}#"
         if read_payment_reference(code, event.id) is not None:
             return code
     return text

@@ -1,4 +1,4 @@
-"""Finds unpaid orders of which one network or mailbox has suspiciously many."""
+"""Detects networks and mailboxes that have suspiciously many unpaid orders."""
 
 from __future__ import annotations
 
@@ -15,13 +15,15 @@ from veltrix.ports.people_search import SuspiciousGroup
 
 
 def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]]) -> list[SuspiciousGroup]:
-    """The largest first. An order is in one group at most: its mailbox's, or else its network's.
+    """Return the suspicious groups, largest first.
 
-    Each of the `orders` comes with its contact's mailbox. Those of erased people have "", and are in no
-    group. A network whose buyers mostly confirmed their mails is a school or a company, and not suspicious.
-    A network's group has only orders whose buyers can still be asked to do so.
+    An order is in at most one: its mailbox's, else its network's.
+
+    `orders` pairs each registration with its contact's mailbox; erased people have "" and are skipped. A
+    network whose buyers mostly confirmed their addresses is taken for a school or company. A network's group
+    contains only orders whose buyers can still be asked to confirm.
     """
-    of_network, of_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
+    by_network, by_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
     verified = defaultdict[str, set[str]](set)
     for registration, mailbox in orders:
         origin = registration.origin
@@ -29,19 +31,19 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
         if origin is not UNSET and origin.verified:
             verified[origin.network].add(origin.mailbox)
         if mailbox and (origin is not UNSET or is_uninvited) and is_releasable(registration):
-            of_mailbox[mailbox].append(registration)
-    share = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100
+            by_mailbox[mailbox].append(registration)
+    ticket_threshold = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100
     groups = []
-    for own in of_mailbox.values():
-        if _are_many(own, min(share, limits.SUSPICIOUS_MAILBOX_SEATS)):
-            groups.append(_group("mailbox", own))
+    for group_orders in by_mailbox.values():
+        if _are_many(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_SEATS)):
+            groups.append(_group("mailbox", group_orders))
             continue
-        for registration in own:
+        for registration in group_orders:
             if registration.origin is not UNSET and can_be_asked_to_confirm(registration):
-                of_network[registration.origin.network].append(registration)
-    for network, own in of_network.items():
-        if _are_many(own, share) and len(own) > len(verified[network]):
-            groups.append(_group("network", own))
+                by_network[registration.origin.network].append(registration)
+    for network, group_orders in by_network.items():
+        if _are_many(group_orders, ticket_threshold) and len(group_orders) > len(verified[network]):
+            groups.append(_group("network", group_orders))
     return sorted(groups, key=lambda group: -group.seats)
 
 
@@ -49,9 +51,9 @@ def _seats(orders: list[Registration]) -> int:
     return sum(len(order.tickets()) for order in orders)
 
 
-def _are_many(orders: list[Registration], least_seats: float) -> bool:
-    least_seats = max(least_seats, limits.SUSPICIOUS_SEATS_MIN)
-    return len(orders) >= limits.SUSPICIOUS_ORDERS and _seats(orders) >= least_seats
+def _are_many(orders: list[Registration], min_tickets: float) -> bool:
+    min_tickets = max(min_tickets, limits.SUSPICIOUS_SEATS_MIN)
+    return len(orders) >= limits.SUSPICIOUS_ORDERS and _seats(orders) >= min_tickets
 
 
 def _group(reason: str, orders: list[Registration]) -> SuspiciousGroup:

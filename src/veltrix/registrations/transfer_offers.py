@@ -200,7 +200,8 @@ class TransferOfferOperations:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
         split = any(
-            seat_out.number == ticket.number and seat_out.passed_on for seat_out in changed.registration.seats
+            ticket_out.number == ticket.number and ticket_out.passed_on
+            for ticket_out in changed.registration.seats
         )
         link = await self.new_holder_link(subject.registration, ticket, split=split)
         accepted = Accepted(link, self._links.page(link), changed.decision, changed.idempotency_key)
@@ -225,21 +226,21 @@ class TransferOfferOperations:
         holder = (
             decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         )  # the same name as in the mail
-        offered_seats = []
+        offered_tickets = []
         for candidate in registration.active_seats():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
                 ticket_type = spec.category(candidate.category)
                 title = candidate.category if ticket_type is None else ticket_type.title.best(language)
-                offered_seats.append(
+                offered_tickets.append(
                     OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
                 )
         offer = self._links.signer.read_offer(token)
-        assert offer is not None, "a subject was found for it"
+        assert offer is not None, "resolve_offer accepted the token"
         event = subject.entry.event
         return OfferOut(
             event_out(event, self._links.event_page(event.id)),
             None if holder is None else holder.name,
-            offered_seats,
+            offered_tickets,
             format_timestamp(offer.until_h * _HOUR_MS),
         )
 

@@ -1,5 +1,5 @@
 """Follows ticket transfers. A transferred ticket becomes a registration of its own, whose id is derived from
-the original registration's id and the seat number."""
+the original registration's id and the ticket number."""
 
 from __future__ import annotations
 

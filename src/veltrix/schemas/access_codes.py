@@ -1,6 +1,9 @@
 """The API bodies of access codes and batches of single-use codes, and their conversion from and to
-`EventSpec`. An access code unlocks categories or gives a discount; its text is stored only encrypted. Parsers
-append validation errors to `faults`."""
+`EventSpec`.
+
+An access code unlocks ticket types or gives a discount; its text is stored only encrypted. Parsers append
+validation errors to `faults`.
+"""
 
 from __future__ import annotations
 

@@ -129,7 +129,7 @@ def days_out(days: Sequence[Day]) -> list[DayOut]:
 
 
 def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[FieldFault]) -> tuple[Day, ...]:
-    """The days of a request. Those that the event has already keep what the request cannot set."""
+    """Parse the days of a request. Existing days keep the fields that a request cannot set."""
     entries = _expand(body, zone, faults) if isinstance(body, DayRuleIn) else body
     known, days = {day.key: day for day in current}, []
     for index, (entry, key) in enumerate(zip(entries, _keys(entries, current), strict=True)):
@@ -141,7 +141,11 @@ def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[Fie
 
 
 def _keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
-    """An entry without a key is the current day of its date, else one that would be lost, else a new one."""
+    """Return a key for each entry.
+
+    A missing key is that of the existing day with the same date, else of an existing day that would otherwise
+    be dropped, else a new one.
+    """
     keys = [entry.key for entry in entries]
     for index, entry in enumerate(entries):
         on_date = (day.key for day in current if day.starts_local[:10] == entry.starts_at[:10])

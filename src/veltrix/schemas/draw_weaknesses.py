@@ -1,4 +1,9 @@
-"""Why a valid proof may still not show that its draw was fair. Pages and the verifier say the same."""
+"""Finds reasons why a draw may have been unfair although its proof is valid.
+
+Shared by the pages and the verifier.
+
+A draw is a ticket lottery, decided by one round of a public randomness beacon that is read through a relay.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +27,20 @@ class Weakness(StrEnum):
 
 
 def time_ms(time: str | None) -> int:
-    """A time of a proof; 0 if it is not known."""
+    """Parse a timestamp of a proof; return 0 if it is missing or invalid."""
     return parse_instant(time or "") or 0
 
 
 def late_ms(proof: DrawProof) -> int:
-    """How long after the announced time both list and round were fixed, by our clock or the relay's."""
+    """Return how long after the announced closing time the entry list and the beacon round were both
+    fixed, by the later of our clock and the relay's.
+    """
     relay_ms = protocol.round_time_ms(proof.latest_round) if proof.latest_round else 0
     return max(time_ms(proof.closed_at), time_ms(proof.round_fixed_at), relay_ms) - time_ms(proof.closes_at)
 
 
 def weaknesses_of(proof: DrawProof, *, is_test: bool) -> list[Weakness]:
-    """Those that the proof shows without its files."""
+    """Return the weaknesses that the proof alone reveals, without the entry list and the results."""
     applies = {
         Weakness.NO_BEACON: proof.chain_hash is None,
         Weakness.GIVEN_UP: proof.given_up_at is not None,

@@ -120,18 +120,21 @@ def _parse_unpaid_limit(body: EventIn) -> UnpaidLimit | None:
 def _with_days(
     spec: EventSpec, body: EventIn, current: EventSpec | None, faults: list[FieldFault]
 ) -> EventSpec:
-    """Beside days, a body may only have the start and end that follow from them, or the previous ones."""
+    """Add the body's days to the specification.
+
+    With days, `starts_at` and `ends_at` must be omitted, unchanged or consistent with them.
+    """
     times = {"/starts_at": body.starts_at, "/ends_at": body.ends_at}
     if not body.days:
-        if missing := [pointer for pointer, given in times.items() if given is UNSET]:
+        if missing := [pointer for pointer, value in times.items() if value is UNSET]:
             raise invalid_body(*(FieldFault(pointer, "missing") for pointer in missing))
         return spec
     spec = spec.with_days(parse_days(body.days, spec.time_zone, current.days if current else (), faults))
     spec = replace(spec, programme=tuple(_with_slot_day(item, spec.days) for item in spec.programme))
     before = current or spec
     allowed = (spec.starts_local, before.starts_local), (spec.ends_local, before.ends_local)
-    for (pointer, given), values in zip(times.items(), allowed, strict=True):
-        if given is not UNSET and given not in values:
+    for (pointer, value), values in zip(times.items(), allowed, strict=True):
+        if value is not UNSET and value not in values:
             faults.append(FieldFault(pointer, "follows_days"))
     return spec
 
@@ -273,7 +276,10 @@ def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list
 
 
 def _parse_waitlist(body: EventIn) -> Waitlist | None:
-    """A draw needs one. It skips parties that do not fit, so that the last seats are drawn too."""
+    """Return the waitlist.
+
+    A draw needs one, and defaults to skipping parties that do not fit, so that the last seats are drawn too.
+    """
     if body.waitlist is not None:
         return Waitlist(body.waitlist.size, body.waitlist.mode, body.waitlist.promote_after_close)
     return Waitlist(limits.WAITLIST_MAX, WaitlistMode.SKIP) if body.draw else None
@@ -327,7 +333,7 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
 
 
 def _with_slot_day(item: ProgrammeItem, days: Sequence[Day]) -> ProgrammeItem:
-    """Slots that name no day are on the one with their item's number."""
+    """Assign slots without a day key to the day with the programme item's day number."""
     if item.slots is None or item.slots.day is not None or item.day > len(days):
         return item
     return replace(item, slots=replace(item.slots, day=days[item.day - 1].key))

@@ -570,7 +570,11 @@ def event_out(
     full: bool = False,
     hashes: KeyedHashes | None = None,
 ) -> EventOut:
-    """`full` adds what only the organizer sees: codes (texts with `hashes`), hidden categories, metadata."""
+    """Build an event's API body.
+
+    `full` adds what only the organizer sees: access codes (their texts need `hashes`), hidden ticket types
+    and metadata.
+    """
     spec = event.spec
     hidden = set() if full else hidden_pools(spec)
     body = EventOut(
@@ -619,7 +623,7 @@ def event_out(
 
 
 def hidden_pools(spec: EventSpec) -> set[str]:
-    """Those that only hidden categories use."""
+    """Return the keys of the pools that only hidden ticket types use."""
     shown = {pool for ticket_type in spec.categories if not ticket_type.hidden for pool in ticket_type.pools}
     return {pool for ticket_type in spec.categories for pool in ticket_type.pools} - shown
 

@@ -1,4 +1,6 @@
-"""Completes the group tickets of a request, which need not list their further people."""
+"""Expands the group tickets of a request to one ticket per person, because a request need not list every
+member.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +15,21 @@ from veltrix.domain.orders.groups import seat_count
 
 
 def with_whole_groups(spec: EventSpec, requested: Iterable[Any]) -> list[Any]:
-    """A `SeatIn` or `DoorSeatIn` for each person. A seat that `joins_group` takes a vacant place in the last
-    ticket of its category, if any. An oversized order is cut to a size that the rules still refuse."""
-    seats, vacant = list[Any](), dict[str, list[int]]()
-    for seat in requested:
-        if seat.joins_group and vacant.get(seat.category):
-            index = vacant[seat.category].pop(0)
-            seats[index] = replace(seat, slot=seats[index].slot)
+    """Return one `SeatIn` or `DoorSeatIn` per person.
+
+    A ticket with `joins_group` fills a vacancy in the last group of its type, if any. An oversized order is
+    truncated to one above the limit, so that the rules still refuse it.
+    """
+    tickets, vacant_indexes = list[Any](), dict[str, list[int]]()
+    for ticket in requested:
+        if ticket.joins_group and vacant_indexes.get(ticket.category):
+            index = vacant_indexes[ticket.category].pop(0)
+            tickets[index] = replace(ticket, slot=tickets[index].slot)
             continue
-        seats.append(seat)
-        if further := seat_count(spec, seat.category) - 1:
-            vacant[seat.category] = list(range(len(seats), len(seats) + further))
-            seats += [type(seat)(seat.category, slot=seat.slot, joins_group=True) for _ in range(further)]
-    return seats[: limits.SEATS_PER_REGISTRATION_MAX + 1]
+        tickets.append(ticket)
+        if extra_people := seat_count(spec, ticket.category) - 1:
+            vacant_indexes[ticket.category] = list(range(len(tickets), len(tickets) + extra_people))
+            tickets += [
+                type(ticket)(ticket.category, slot=ticket.slot, joins_group=True) for _ in range(extra_people)
+            ]
+    return tickets[: limits.SEATS_PER_REGISTRATION_MAX + 1]

@@ -21,7 +21,10 @@ _GROUP: Final = re.compile(r"[A-Z0-9]+")
 
 
 def with_masked_ibans(operation: Operation) -> Operation:
-    """Covers every field of the response, because banks repeat the IBAN in a payment's text."""
+    """Wrap an operation to mask IBANs for keys without write scope.
+
+    The whole response is masked, because banks repeat the IBAN in a payment's text.
+    """
 
     async def handler(request: HttpRequest) -> Sendable:
         response = await operation.handler(request)
@@ -34,7 +37,7 @@ def with_masked_ibans(operation: Operation) -> Operation:
 
 
 def mask_ibans_in(text: str) -> str:
-    """With or without spaces; words and numbers may follow."""
+    """Mask all IBANs in a text, even if they contain spaces or are followed by other words or numbers."""
     parts, copied = [], 0
     for candidate in _CANDIDATE.finditer(text):
         start = candidate.start()

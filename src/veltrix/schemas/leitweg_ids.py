@@ -10,7 +10,7 @@ from stdnum.de import leitweg
 from veltrix.formatting.pasted_text import plain_text, unwrapped
 
 _AFFIXES: Final = re.compile(r"^(\D*:|LEITWEG-?ID)?\W*(0204:)?")
-"""What is copied along: the label, and the code of the address scheme."""
+"""Prefixes that people paste with the ID: a label, and the code of the address scheme."""
 
 
 def parse_leitweg_id(text: str) -> str | None:

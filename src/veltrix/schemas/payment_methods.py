@@ -211,7 +211,7 @@ def parse_discounts(bodies: Iterable[QuantityDiscountBody]) -> tuple[QuantityDis
 
 
 def discounts_out(spec: EventSpec, shown: Container[str]) -> list[QuantityDiscountBody]:
-    """Names only the categories that are `shown`."""
+    """Return the quantity discounts, restricted to the ticket types in `shown`."""
     return [
         QuantityDiscountBody(discount.min_tickets, discount.percent, discount.all_tickets, keys)
         for discount in spec.quantity_discounts

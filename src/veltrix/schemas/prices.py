@@ -1,5 +1,6 @@
-"""The API bodies of a category's price, its tax parts, and the terms of a pass (a ticket for several visits,
-`card` in the API)."""
+"""The API bodies of a ticket type's price, its tax parts, and the terms of a pass (a ticket for several
+visits, `card` in the API).
+"""
 
 from __future__ import annotations
 

@@ -144,16 +144,23 @@ def _are_positions_supported(parts: Mapping[str, str]) -> bool:
 
 
 def is_known_to_old_releases(rule: str) -> bool:
-    """Whether release 0.7.0 can expand a valid rule. It would take another one for no rule at all."""
+    """Return whether release 0.7.0 can expand a valid rule.
+
+    That release treats unsupported rules as absent.
+    """
     parts = split_rule(rule)
     selectors = {name: value for name, value in parts.items() if name.startswith("BY")}
     if parts.get("FREQ") != "MONTHLY":
         return len(parts.get("INTERVAL", "")) <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
-    most = {"BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7, "BYMONTHDAY": 10, "BYSETPOS": 1}
+    max_values = {
+        "BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7,
+        "BYMONTHDAY": 10,
+        "BYSETPOS": 1,
+    }
     return (
         int(parts.get("INTERVAL", "1")) <= _OLD_MONTHS_MAX
         and not selectors.keys() >= {"BYMONTHDAY", "BYSETPOS"}
-        and all(value.count(",") < most[name] for name, value in selectors.items())
+        and all(value.count(",") < max_values[name] for name, value in selectors.items())
     )
 
 
@@ -236,13 +243,13 @@ def _too_late(field: str) -> FieldFault:
 def expand_recurrence(calendar: Recurrence, zone: str, after: datetime, ahead_days: int) -> list[datetime]:
     """The start times later than `after`, in order. An endless rule is expanded for `ahead_days`."""
     starts = parse_local_time(calendar.starts)
-    assert starts is not None, "it was checked"
+    assert starts is not None, "the recurrence was validated"
     rule = parse_rule(calendar.rule, starts, zone) if calendar.rule else None
     times = {starts, *(start for text in calendar.further if (start := parse_local_time(text)) is not None)}
     if rule is not None:
         upto = None if rule.ends else after + timedelta(days=ahead_days)
         times.update(_between(rule.dates, after, upto))
-    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # earlier releases took any
+    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # once not validated
     return sorted(start for start in times if start > after and not is_excluded(start, calendar.without))
 
 

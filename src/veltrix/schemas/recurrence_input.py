@@ -37,8 +37,10 @@ _DAY_CHARS: Final = len("2031-03-18")
 
 
 class Moves(NamedTuple):
-    """When occurrences really start: `starts` by planned time for those that exist, and `offset` later than
-    planned for the others."""
+    """The actual start times of moved occurrences.
+
+    `starts` maps planned to actual times for existing occurrences, and `offset` shifts all others.
+    """
 
     starts: Mapping[str, str] = {}
     offset: timedelta = timedelta()
@@ -117,7 +119,10 @@ def _readings(text: str, zone: str) -> Iterator[list[str]]:
 
 
 def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
-    """Programs write a day as its midnight, and people add `Z` or the winter's offset to a local time."""
+    """Return the possible local meanings of one value.
+
+    Programs write a day as its midnight, and people add `Z` or the winter offset to a local time.
+    """
     if match := _DAY_FIRST.fullmatch(value):
         value = f"{match[3]}-{match[2]:0>2}-{match[1]:0>2}"
     if day := parse_day(match[1] if (match := _DAY_WITH_OFFSET.fullmatch(value)) else value):
@@ -163,12 +168,14 @@ def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str
             starts = moves.starts.get(at) or existing_time(datetime.fromisoformat(at) + moves.offset, zone)
             for name in (starts, starts[:_DAY_CHARS]):
                 actual.setdefault(name, []).append(at)
-    alone = {
-        _any_time(name): ats for name, ats in actual.items() if len(name) == _DAY_CHARS and len(ats) == 1
+    sole_on_day = {
+        _any_time(name): planned_times
+        for name, planned_times in actual.items()
+        if len(name) == _DAY_CHARS and len(planned_times) == 1
     }
-    return {**alone, **actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
+    return {**sole_on_day, **actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
 
 
 def _any_time(at: str) -> str:
-    """The name of a day's only occurrence, which any time of that day means."""
+    """Return the wildcard name that matches a day's only occurrence at any time of day."""
     return f"{at[:_DAY_CHARS]}T*"

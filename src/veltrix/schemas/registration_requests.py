@@ -231,7 +231,10 @@ def check_name_and_locale(pointer: str, contact: Contact) -> Iterator[FieldFault
 
 
 def check_buyer(pointer: str, buyer: Buyer) -> Iterator[FieldFault]:
-    """With a Leitweg-ID, the address needs what XRechnung demands, however small the amount."""
+    """Validate an invoice recipient.
+
+    With a Leitweg-ID, XRechnung requires postal code and city for any amount.
+    """
     yield from check_postal_address(pointer, buyer)
     if buyer.leitweg_id is UNSET or not has_visible_text(buyer.leitweg_id):
         return
@@ -260,7 +263,7 @@ def check_postal_address(pointer: str, body: msgspec.Struct) -> Iterator[FieldFa
 
 
 def check_line(pointer: str, text: str) -> Iterator[FieldFault]:
-    """A single line of text must be neither blank nor wrongly encoded."""
+    """Check that a line of text is neither blank nor wrongly encoded."""
     if has_encoding_error(text):
         yield FieldFault(pointer, "broken_text")
     elif not has_visible_text(text):
@@ -302,16 +305,18 @@ def check_answers(
     seats: Sequence[Mapping[str, Answer]],
     categories: Sequence[Collection[str]] = (),
 ) -> list[FieldFault]:
-    """Check the registration's answers and those of each seat against the form. `categories`: those of each
-    seat and its add-ons."""
+    """Validate the answers of the registration and of each ticket (`seats`) against the form.
+
+    `categories` has the ticket type keys of each ticket and its add-ons.
+    """
     questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
     faults = list(_check_scope("/answers", questions, answers))
     questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]
-    for index, seat_answers in enumerate(seats):
-        seat_questions = questions
+    for index, ticket_answers in enumerate(seats):
+        ticket_questions = questions
         if index < len(categories):
-            seat_questions = [question for question in questions if is_asked(question, categories[index])]
-        faults.extend(_check_scope(f"/seats/{index}/answers", seat_questions, seat_answers))
+            ticket_questions = [question for question in questions if is_asked(question, categories[index])]
+        faults.extend(_check_scope(f"/seats/{index}/answers", ticket_questions, ticket_answers))
     return faults
 
 
@@ -322,14 +327,18 @@ def check_limits(
     seats: Iterable[Mapping[str, Answer | None]] = (),
 ) -> Iterator[FieldFault]:
     """Check numbers and ages. Unlike the other checks, limits apply whichever form version is answered."""
-    by_pointer = {"": answers} | {f"/seats/{index}": given for index, given in enumerate(seats)}
+    by_pointer = {"": answers} | {
+        f"/seats/{index}": scope_answers for index, scope_answers in enumerate(seats)
+    }
     for question in form.questions:
         is_age = question.kind is QuestionKind.DATE
-        least, most = (question.min_age, question.max_age) if is_age else (question.minimum, question.maximum)
-        if least is None and most is None:
+        minimum, maximum = (
+            (question.min_age, question.max_age) if is_age else (question.minimum, question.maximum)
+        )
+        if minimum is None and maximum is None:
             continue
-        for prefix, given in by_pointer.items():
-            pointer, answer = f"{prefix}/answers/{question.key}", given.get(question.key)
+        for prefix, scope_answers in by_pointer.items():
+            pointer, answer = f"{prefix}/answers/{question.key}", scope_answers.get(question.key)
             text = str(answer).strip()
             if answer is None or _answer_fault(question, answer):
                 continue
@@ -340,14 +349,18 @@ def check_limits(
             )
             if is_age and value < 0:
                 yield FieldFault(pointer, "born_later")
-            elif least is not None and value < least:
-                yield FieldFault(pointer, "too_young" if is_age else "answer_low", {"limit": f"{least:.15g}"})
-            elif most is not None and value > most:
-                yield FieldFault(pointer, "too_old" if is_age else "answer_high", {"limit": f"{most:.15g}"})
+            elif minimum is not None and value < minimum:
+                yield FieldFault(
+                    pointer, "too_young" if is_age else "answer_low", {"limit": f"{minimum:.15g}"}
+                )
+            elif maximum is not None and value > maximum:
+                yield FieldFault(
+                    pointer, "too_old" if is_age else "answer_high", {"limit": f"{maximum:.15g}"}
+                )
 
 
 def check_transferred_answers(spec: EventSpec, answers: Mapping[str, Answer]) -> Iterator[FieldFault]:
-    """A new holder's answers may be incomplete. Files are sent after the transfer."""
+    """Validate a new holder's answers, which may be incomplete. Files can only be sent after the transfer."""
     yield from check_texts("/answers", answers)
     yield from check_limits(spec.form, spec.starts_local, answers)
     yield from (FieldFault(f"/answers/{key}", "file_later") for key in spec.form.file_keys if key in answers)
@@ -477,10 +490,11 @@ def escape_pointer(key: str) -> str:
 
 
 def move_answers_to_seat(person: Person, form: Form) -> None:
-    """Move answers to per-ticket questions to the first seat: the transferred ticket becomes the first of a
-    new registration."""
-    seat_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
-    seat_answers = {key: answer for key, answer in person.answers.items() if key in seat_keys}
-    if seat_answers:
-        person.seat_answers = [seat_answers]
-        person.answers = {key: answer for key, answer in person.answers.items() if key not in seat_keys}
+    """Move the answers to per-ticket questions to the first ticket, because a transferred ticket becomes
+    the first of a new registration.
+    """
+    ticket_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
+    ticket_answers = {key: answer for key, answer in person.answers.items() if key in ticket_keys}
+    if ticket_answers:
+        person.seat_answers = [ticket_answers]
+        person.answers = {key: answer for key, answer in person.answers.items() if key not in ticket_keys}

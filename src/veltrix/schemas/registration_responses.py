@@ -2,7 +2,7 @@
 
 `registration_out` builds a body without personal data or money. The `add_` functions extend it in place, and
 the `restrict_` and `hide_` functions remove what the caller may not see. Docstrings of the bodies are
-published in the OpenAPI description.
+published in the OpenAPI description. In the API, `seats` are tickets and `spot` is a reserved seat.
 """
 
 from __future__ import annotations
@@ -435,8 +435,11 @@ def check_ins_out(ticket: Ticket) -> list[CheckInsOut] | UnsetType:
 
 
 def attendee_out(registration: Registration, index: int, personal_data: PersonalData) -> AttendeeOut | None:
-    """The attendee of the seat at this index: the seat's own holder, else the person whom the contact named,
-    else the contact. None if erased."""
+    """Return the attendee of the ticket at this index: its own holder, else the person whom the contact
+    named, else the contact.
+
+    Return None if that person was erased.
+    """
     number, person = registration.seats[index].number, personal_data.person
     if number in personal_data.seats:
         holder = personal_data.seats[number]
@@ -458,7 +461,7 @@ def opening_balance_out(registration: Registration) -> BalanceOut | UnsetType:
 
 
 def balance_out(registration: Registration, statement: Statement) -> BalanceOut | UnsetType:
-    """Unset if the event had no payment terms at registration."""
+    """Return the registration's balance, or `UNSET` if the event had no payment terms when it was made."""
     if registration.payment is UNSET or not registration.seats:
         return UNSET
     balance = BalanceOut(
@@ -529,7 +532,7 @@ def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
 
 
 def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
-    """Add the waitlist position of each waiting add-on; `addons_ahead` is by seat number."""
+    """Add the waitlist position of each waiting add-on; `addons_ahead` is by ticket number."""
     for ticket in body.seats if addons_ahead else ():
         ticket.waitlist_ahead = addons_ahead.get(ticket.number, UNSET)
 
@@ -553,11 +556,11 @@ def add_details(
     body.changed_at = format_timestamp(registration.changed_ms)
     body.source = registration.source.value
     body.external_ref = registration.external_ref
-    for seat_body, ticket in zip(body.seats, registration.seats, strict=True):
-        seat_body.checked_in_at = (
+    for ticket_body, ticket in zip(body.seats, registration.seats, strict=True):
+        ticket_body.checked_in_at = (
             None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         )
-        seat_body.check_ins = check_ins_out(ticket)
+        ticket_body.check_ins = check_ins_out(ticket)
     return body
 
 
@@ -565,21 +568,21 @@ def add_attendees(body: RegistrationOut, personal_data: PersonalData) -> None:
     """Add attendees and their answers."""
     person = personal_data.person
     attendees: dict[int, AttendeeOut | None] = {}
-    for index, seat_body in enumerate(body.seats):
-        if seat_body.addon_to is not UNSET:
-            seat_body.attendee, seat_body.answers = attendees.get(seat_body.addon_to), {}
+    for index, ticket_body in enumerate(body.seats):
+        if ticket_body.addon_to is not UNSET:
+            ticket_body.attendee, ticket_body.answers = attendees.get(ticket_body.addon_to), {}
             continue
-        if seat_body.number in personal_data.seats:
-            holder = personal_data.seats[seat_body.number]
-            seat_body.attendee = None if holder is None else AttendeeOut(holder.name, holder.email)
-            seat_body.answers = {} if holder is None else shown_answers(holder.answers)
-            attendees[seat_body.number] = seat_body.attendee
+        if ticket_body.number in personal_data.seats:
+            holder = personal_data.seats[ticket_body.number]
+            ticket_body.attendee = None if holder is None else AttendeeOut(holder.name, holder.email)
+            ticket_body.answers = {} if holder is None else shown_answers(holder.answers)
+            attendees[ticket_body.number] = ticket_body.attendee
             continue
         attendee = person.attendees[index] if person is not None and index < len(person.attendees) else None
-        seat_body.attendee = None if attendee is None else AttendeeOut(attendee.name, attendee.email)
-        seat_answers = person.seat_answers if person is not None else []
-        seat_body.answers = shown_answers(seat_answers[index] if index < len(seat_answers) else None)
-        attendees[seat_body.number] = seat_body.attendee
+        ticket_body.attendee = None if attendee is None else AttendeeOut(attendee.name, attendee.email)
+        ticket_answers = person.seat_answers if person is not None else []
+        ticket_body.answers = shown_answers(ticket_answers[index] if index < len(ticket_answers) else None)
+        attendees[ticket_body.number] = ticket_body.attendee
 
 
 def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
@@ -625,17 +628,17 @@ def hide_other_attendees(
     body: RegistrationOut, personal_data: PersonalData, registration: Registration
 ) -> None:
     """For requests with the contact's link: hide the answers of attendees who have their own link, and also
-    the e-mail address of the new holder of a transferred seat."""
+    the e-mail address of the new holder of a transferred ticket."""
     transferred = {ticket.number for ticket in registration.seats if ticket.is_transferred}
-    for seat_body in body.seats:
-        if seat_body.number in personal_data.seats:
-            seat_body.answers = {}
-            if isinstance(seat_body.attendee, AttendeeOut) and seat_body.number in transferred:
-                seat_body.attendee.email = None
+    for ticket_body in body.seats:
+        if ticket_body.number in personal_data.seats:
+            ticket_body.answers = {}
+            if isinstance(ticket_body.attendee, AttendeeOut) and ticket_body.number in transferred:
+                ticket_body.attendee.email = None
 
 
 def hide_former_seats(body: RegistrationOut, registration: Registration) -> None:
-    """For the present holder: leave out the seats that had ended before they received the registration."""
+    """Remove the tickets that had ended before the present holder received the registration."""
     former = {ticket.number for ticket in registration.seats if ticket.is_of_former_holder}
     body.seats = [ticket for ticket in body.seats if ticket.number not in former]
 
@@ -661,7 +664,7 @@ def view_out(row: RegistrationOut) -> RegistrationView:
 
 
 def _decline_note(body: RegistrationOut, person: Person | None) -> str | UnsetType:
-    """A later approval makes it void."""
+    """Return the organizer's note only while the registration is declined; a later approval voids it."""
     return (person.decline_note or UNSET) if person and body.status == "declined" else UNSET
 
 

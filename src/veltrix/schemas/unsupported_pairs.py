@@ -19,43 +19,57 @@ def unsupported_pairs(spec: EventSpec) -> list[FieldFault]:
 
 
 def _prorates_entry_times(spec: EventSpec) -> bool:
-    """A ticket with an entry time admits on one day, but would get cheaper with each day of its type."""
+    """Return whether prorating affects a ticket type with entry times.
+
+    Such a ticket admits on one day, but would get cheaper with each day of its type.
+    """
     if not spec.prorated:
         return False
     timed = {key for row in spec.slot_rows for key in row.categories}
     return any(
-        sum(spec.day_admits(day.key, (ticket.key,)) for day in spec.days) > 1
-        for ticket in spec.categories
-        if ticket.key in timed and ticket.addon_to is None
+        sum(spec.day_admits(day.key, (ticket_type.key,)) for day in spec.days) > 1
+        for ticket_type in spec.categories
+        if ticket_type.key in timed and ticket_type.addon_to is None
     )
 
 
 def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
-    """A reserved seat is sold once for the whole event, so tickets for other times cannot share it."""
+    """Return the conflicts with a seating plan.
+
+    A reserved seat is sold once for the whole event, so tickets for different times cannot share it.
+    """
     if not spec.has_own_schedules or (hall := hall_of(spec)) is None:
         return []
-    areas = [[ticket for ticket in spec.categories if pool in ticket.pools] for pool in hall.capacities]
+    areas = [
+        [ticket_type for ticket_type in spec.categories if pool in ticket_type.pools]
+        for pool in hall.capacities
+    ]
     checks = {"hall_with_day_tickets": _have_separate_days, "hall_with_slots": _have_several_slots}
     return [
         FieldFault("/hall", code)
         for code, applies in checks.items()
-        if any(applies(spec, tickets) for tickets in areas)
+        if any(applies(spec, ticket_types) for ticket_types in areas)
     ]
 
 
-def _have_separate_days(spec: EventSpec, tickets: Sequence[TicketType]) -> bool:
+def _have_separate_days(spec: EventSpec, ticket_types: Sequence[TicketType]) -> bool:
     schedules = {
-        frozenset(day.key for day in spec.scheduled_days() if spec.day_admits(day.key, (ticket.key,)))
-        for ticket in tickets
+        frozenset(day.key for day in spec.scheduled_days() if spec.day_admits(day.key, (ticket_type.key,)))
+        for ticket_type in ticket_types
     }
     return any(first.isdisjoint(second) for first, second in combinations(filter(None, schedules), 2))
 
 
-def _have_several_slots(spec: EventSpec, tickets: Sequence[TicketType]) -> bool:
-    """A ticket without days is valid only in the slots of its add-ons."""
+def _have_several_slots(spec: EventSpec, ticket_types: Sequence[TicketType]) -> bool:
+    """Return whether these ticket types span several time slots.
+
+    A type without days is valid only in the slots of its add-ons.
+    """
     counts = (
         row.count
         for row in spec.slot_rows
-        if any(ticket.key in row.categories or ticket.valid_days == () for ticket in tickets)
+        if any(
+            ticket_type.key in row.categories or ticket_type.valid_days == () for ticket_type in ticket_types
+        )
     )
     return sum(counts) > 1

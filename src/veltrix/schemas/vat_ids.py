@@ -106,8 +106,11 @@ def international_vat_id(vat_id: str, country: str) -> str:
 
 
 def _candidates(text: str, country: str) -> list[str]:
-    """What may be the number in a text. The first has no word before its digits but its country; the others
-    have more, because some numbers have letters there."""
+    """Return the substrings that may be the number.
+
+    The first starts at the digits or their country prefix; the others include earlier words, because some
+    numbers begin with letters.
+    """
     plain = _LABELS.remove(re.sub(r"^\D*:", "", _REMARK.sub("", plain_text(text))))
     words = list(_WORD.finditer(plain))
     first = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
@@ -135,7 +138,7 @@ def _with_fewer_words(candidates: list[str]) -> Iterator[str]:
 
 
 def _checked(number: str, typed: str) -> str:
-    """How to print a number that begins with a checked country; empty if it is not valid there."""
+    """Return the printed form of a number whose country prefix has check rules, or "" if it is invalid."""
     prefix = _prefix_of(number[:2])
     if prefix in _EUROPEAN and european.is_valid(prefix + number[2:]):
         return european.validate(prefix + number[2:])

@@ -104,7 +104,7 @@ class SeriesExportOperations:
 
 
 def _merge_specs(specs: Sequence[EventSpec]) -> EventSpec:
-    """A spec with the categories and questions of all occurrences. The latest occurrence's wording wins."""
+    """Return a spec with the ticket types and questions of all occurrences. The latest wording wins."""
     ticket_types = {ticket_type.key: ticket_type for spec in specs for ticket_type in spec.categories}
     questions = {question.key: question for spec in specs for question in spec.form.questions}
     last = specs[-1]

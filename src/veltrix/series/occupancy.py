@@ -26,20 +26,22 @@ class Occupancy(NamedTuple):
 def occupancy_of(view: EventView) -> Occupancy:
     """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
     counted again."""
-    tickets = [
+    ticket_types = [
         ticket_type
         for ticket_type in view.event.spec.categories
         if ticket_type.addon_to is None and ticket_type.admits
     ]
-    pool_keys = set(counted_pools([ticket.pools for ticket in tickets]))
+    pool_keys = set(counted_pools([ticket_type.pools for ticket_type in ticket_types]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
     capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)
-    return Occupancy(capacity, taken, _limited_by_entry_times(view, tickets, free))
+    return Occupancy(capacity, taken, _limited_by_entry_times(view, ticket_types, free))
 
 
-def _limited_by_entry_times(view: EventView, tickets: Sequence[TicketType], free: int) -> int:
-    """At most the places left in the entry times of these ticket types, unless one type needs none."""
-    keys = {ticket.key for ticket in tickets}
+def _limited_by_entry_times(view: EventView, ticket_types: Sequence[TicketType], free: int) -> int:
+    """Cap `free` at the capacity left in the entry time slots, unless one of the ticket types needs no
+    slot.
+    """
+    keys = {ticket_type.key for ticket_type in ticket_types}
     if keys.difference(*(row.categories for row in view.event.spec.slot_rows)):
         return free
     slots = (slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.categories))
@@ -47,18 +49,20 @@ def _limited_by_entry_times(view: EventView, tickets: Sequence[TicketType], free
 
 
 def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
-    """The price steps that the tickets of a pass, or of another date, would get now."""
+    """Return the key of the price step (a successive ticket type, such as early bird) that each ticket
+    would get now.
+    """
     return steps_with_room(view.event.spec, list(tickets), {pool.key: pool.free for pool in view.pools})
 
 
 def free_seats_for(view: EventView, ticket: str) -> int:
-    """The number of free seats in the price step of a ticket that has most; 0 for an unknown ticket."""
+    """Return the most free seats in any price step of a ticket type, or 0 for an unknown type."""
     free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket)
-    most = max(
+    max_free = max(
         (min((free.get(key, 0) for key in step.pools), default=limits.CAPACITY_MAX) for step in steps),
         default=0,
     )
-    return _limited_by_entry_times(view, steps, most)
+    return _limited_by_entry_times(view, steps, max_free)
 
 
 def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:

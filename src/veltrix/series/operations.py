@@ -344,7 +344,9 @@ class SeriesOperations:
 
 
 def _with_change(series: Series, kind: ChangeKind, once: str) -> Series:
-    """While webhooks cannot be queued, a change replaces the waiting one of its kind."""
+    """Return the series with a change marked for announcement, replacing any pending change of the same
+    kind.
+    """
     waiting = [change for change in series.unannounced if change[0] is not kind]
     return msgspec.structs.replace(series, unannounced=[*waiting, (kind, once)])
 

@@ -101,7 +101,7 @@ class Series(msgspec.Struct):
     low-occupancy warning was sent. `card` is the event that sells passes; it was last synced with
     `card_model`, and `card_changes` counts the syncs. `only_together`: the series is a course, which the
     public books only as a whole. `unannounced` are the changes whose webhooks are not queued yet, each with
-    what tells it from others. `slug` is the last part of its readable address.
+    a deduplication key. `slug` is the last part of its readable address.
     """
 
     template: dict[str, Any]
@@ -131,11 +131,13 @@ class Series(msgspec.Struct):
         return datetime.fromisoformat(self.template["starts_at"]) - datetime.fromisoformat(self.model)
 
     def ticket_name(self, key: str) -> Text | None:
-        """The title of a ticket category; None if it is unknown, or the only one and thus needs no name."""
+        """Return a ticket type's title, or None if the type is unknown, or is the only one and needs no
+        name.
+        """
         tickets = {
-            category["key"]: category["title"]
-            for category in self.template["categories"]
-            if category.get("addon_to") is None
+            ticket_type["key"]: ticket_type["title"]
+            for ticket_type in self.template["categories"]
+            if ticket_type.get("addon_to") is None
         }
         title = tickets.get(key)
         return None if title is None or len(tickets) == 1 else Text(title["default"], title["values"])

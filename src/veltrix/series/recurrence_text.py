@@ -121,7 +121,7 @@ class _Wording:
         return self.text("if_weekday", days=days, weekdays=self._join(names, "or"))
 
     def _nth_days(self, pattern: Pattern, conjunction: str = "and") -> str:
-        """Such as “first and third Tuesday” or “last working day”."""
+        """Return a phrase such as “first and third Tuesday” or “last working day”."""
         days = _weekdays(pattern)
         if pattern.positions:
             kind = _KINDS_OF_DAYS.get(days)

@@ -1,8 +1,8 @@
-"""Deletes the tickets bought in practice mode (without real money) once the organizer switches to another
-provider account.
+"""Deletes the tickets bought in test mode (without real money; stored as `practice`) once the organizer
+switches to another provider account.
 
-Each practice payment knows its registrations. The switch makes the payment due, and the payment is deleted
-last, so a crash in between leaves it due for another attempt.
+Each test payment lists its registrations. The switch makes the payment due, and the payment is deleted last,
+so a crash in between leaves it due for another attempt.
 """
 
 from __future__ import annotations
@@ -24,8 +24,6 @@ _SOON_MS: Final = 2_000
 
 
 class TestModeCleanup:
-    """Counts them, and deletes them."""
-
     def __init__(
         self, records: RecordStore[PaymentRecord], practice: BuiltInTestProvider, submit: Submit, clock: Clock
     ) -> None:
@@ -35,34 +33,45 @@ class TestModeCleanup:
         self._clock = clock
 
     async def count(self, organizer: str) -> int:
-        """How many registrations were paid in practice."""
+        """Return the number of registrations that were paid in test mode."""
         return len(
-            {each.value.registration async for each in self._of(organizer) if each.value.stage is Stage.PAID}
+            {
+                record.value.registration
+                async for record in self._of(organizer)
+                if record.value.stage is Stage.PAID
+            }
         )
 
     async def end(self, organizer: str) -> None:
-        """Have them deleted soon. Payments that are begun at this moment are found when they are due."""
-        async for each in self._of(organizer):
-            found: Record[PaymentRecord] | None = each
-            while found and not await self._records.change(found, found.value, due_ms=self._clock.now_ms()):
-                found = await self._records.get(organizer, each.id)  # somebody has just worked on it
+        """Schedule all test payments for deletion.
+
+        Payments that start concurrently are deleted when they become due.
+        """
+        async for record in self._of(organizer):
+            current: Record[PaymentRecord] | None = record
+            while current and not await self._records.change(
+                current, current.value, due_ms=self._clock.now_ms()
+            ):
+                current = await self._records.get(organizer, record.id)  # changed concurrently
 
     async def delete(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Delete what was bought with a payment, and then the payment."""
-        bought, value = [*record.value.dates] or [record.value.registration], record.value
-        if value.stage in (Stage.WAITING, Stage.OPEN):
+        registration_ids, payment = [*record.value.dates] or [record.value.registration], record.value
+        if payment.stage in (Stage.WAITING, Stage.OPEN):
             with suppress(Rejected):  # it was never opened
                 await self._practice.end(record.id, ProviderPaymentState.CLOSED)
-            for each in bought:
-                if not await self._submit(record, ClosePayment(each, record.id), f"closed/{each}"):
+            for registration_id in registration_ids:
+                if not await self._submit(
+                    record, ClosePayment(registration_id, record.id), f"closed/{registration_id}"
+                ):
                     return await self._again(record)
-        while bought:
-            identity = bought.pop()
+        while registration_ids:
+            identity = registration_ids.pop()
             settled = await self._submit(record, EndTestMode(identity), f"practice/{identity}")
             if settled is None:
                 return await self._again(record)
             deleted = None if settled.own is None else settled.own.fact.registration
-            bought += [] if deleted is None else transferred_registration_ids(deleted)
+            registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record
 
@@ -71,6 +80,6 @@ class TestModeCleanup:
         return await self._records.change(record, record.value, due_ms=due_ms) or record
 
     async def _of(self, organizer: str) -> AsyncIterator[Record[PaymentRecord]]:
-        async for each in self._records.scan(organizer):
-            if each.value.practice:
-                yield each
+        async for record in self._records.scan(organizer):
+            if record.value.practice:
+                yield record

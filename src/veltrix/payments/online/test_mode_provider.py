@@ -1,4 +1,4 @@
-"""The simulated payment provider of practice mode: Veltrix serves the checkout page itself, and no money
+"""The simulated payment provider of test mode: Veltrix serves the checkout page itself, and no money
 moves.
 
 Organizers use it to try payments, declined cards and refunds before they have an account at a real provider.
@@ -35,11 +35,11 @@ from veltrix.records.store import Record, RecordStore
 
 PRACTICE: Final = "practice"
 _EVERYBODY: Final = ""
-"""Practice payments belong to no organizer: the id in their URL is the secret."""
+"""Test payments belong to no organizer: the id in their URL is the secret."""
 
 
 class BuiltInTestPayment(msgspec.Struct):
-    """A payment with its refunds, by their ids."""
+    """A simulated payment. `refunds` maps refund ids to amounts."""
 
     amount_minor: int
     currency: str
@@ -50,7 +50,7 @@ class BuiltInTestPayment(msgspec.Struct):
 
 
 class BuiltInTestProvider(WithoutBalance):
-    """The provider."""
+    """A `PaymentProvider` that keeps its payments in the document store."""
 
     def __init__(
         self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, base_url: str
@@ -72,15 +72,14 @@ class BuiltInTestProvider(WithoutBalance):
         return self._shown(await self.found(opening.id))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """The payment."""
         return self._shown(await self.found(payment))
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        """Close it, unless it was paid."""
+        """Close the payment, unless it was paid."""
         return self._shown(await self.end(payment, ProviderPaymentState.CLOSED))
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
-        """Note that the money went back."""
+        """Record a refund, which succeeds immediately."""
         while True:
             record = await self.found(order.reference)
             value = deepcopy(record.value)
@@ -91,7 +90,7 @@ class BuiltInTestProvider(WithoutBalance):
                 return ProviderRefund(order.id, RefundState.DONE, "", value.refunds[order.id], order.id)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
-        """Refunds are done at once. Those of an expired payment are forgotten."""
+        """Return a payment's refunds; the list is empty once the payment's record has expired."""
         record = await self._records.get(_EVERYBODY, reference)
         refunds = {} if record is None else record.value.refunds
         return [ProviderRefund(name, RefundState.DONE, "", minor, name) for name, minor in refunds.items()]
@@ -100,20 +99,20 @@ class BuiltInTestProvider(WithoutBalance):
         raise Rejected("no refund waits for balance")
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """Every key is right."""
+        """Accept any credentials."""
         return AccountFound("", test=True)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
     ) -> str | None:
-        """It sends no notices."""
+        """Reject the request, because this provider sends no webhooks."""
         raise Rejected("practice payments have no notices")
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
-        """One in each currency, with everything."""
+        """Return one payout per currency, covering all payments and refunds."""
         sums: dict[str, int] = {}
-        async for each in self._all(account):
-            sums[each.currency] = sums.get(each.currency, 0) + each.amount_minor
+        async for movement in self._all(account):
+            sums[movement.currency] = sums.get(movement.currency, 0) + movement.amount_minor
         now_ms = self._clock.now_ms()
         return Page(
             [
@@ -123,67 +122,67 @@ class BuiltInTestProvider(WithoutBalance):
         )
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        """The payout."""
-        for each in (await self.payouts(account)).items:
-            if each.id == payout:
-                return each
+        for candidate in (await self.payouts(account)).items:
+            if candidate.id == payout:
+                return candidate
         raise Rejected(f"there is no payout {payout}")
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
-        """All payments and refunds in a currency. There are few."""
-        return Page([each async for each in self._all(account) if payout.endswith(each.currency)])
+        """Return all payments and refunds in the payout's currency, on one page."""
+        return Page([movement async for movement in self._all(account) if payout.endswith(movement.currency)])
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
-        """All payments."""
         return Page(
             [
                 KnownPayment(
-                    each.id,
-                    each.id,
-                    each.value.amount_minor,
-                    sum(each.value.refunds.values()),
-                    each.value.currency,
-                    each.document.created_ms,
+                    record.id,
+                    record.id,
+                    record.value.amount_minor,
+                    sum(record.value.refunds.values()),
+                    record.value.currency,
+                    record.document.created_ms,
                 )
-                async for each in self._paid(account)
-                if since_ms <= each.document.created_ms <= until_ms
+                async for record in self._paid(account)
+                if since_ms <= record.document.created_ms <= until_ms
             ]
         )
 
     async def _all(self, account: ProviderAccount) -> AsyncIterator[Movement]:
-        """What would have moved."""
-        async for each in self._paid(account):
-            value, about = each.value, (each.value.currency, each.document.created_ms, each.id)
-            yield Movement(each.id, MovementKind.PAYMENT, value.amount_minor, 0, *about)
+        async for record in self._paid(account):
+            value, common_fields = (
+                record.value,
+                (record.value.currency, record.document.created_ms, record.id),
+            )
+            yield Movement(record.id, MovementKind.PAYMENT, value.amount_minor, 0, *common_fields)
             for name, amount_minor in value.refunds.items():
-                yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *about)
+                yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *common_fields)
 
     async def _paid(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
-        """The payments of an account that were made, the newest first."""
+        """Yield the account's paid payments, newest first."""
         if not account.secret:
             return
-        async for each in self._records.scan(_EVERYBODY, about=account.secret):
-            if each.value.state is ProviderPaymentState.PAID:
-                yield each
+        async for record in self._records.scan(_EVERYBODY, about=account.secret):
+            if record.value.state is ProviderPaymentState.PAID:
+                yield record
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """Nothing has to be set up."""
+        """Report webhooks as enabled, because this provider needs no setup."""
         return NoticeEndpoint(enabled=True)
 
     async def close_connections(self) -> None:
-        """Nothing is open."""
+        """Do nothing: this provider has no connections."""
 
     async def found(self, payment: str) -> Record[BuiltInTestPayment]:
-        """The payment with this id. Raises `Rejected`."""
+        """Return the payment with this id, or raise `Rejected`."""
         record = await self._records.get(_EVERYBODY, payment)
         if record is None:
             raise Rejected(f"there is no practice payment {payment}")
         return record
 
     async def end(self, payment: str, state: ProviderPaymentState) -> Record[BuiltInTestPayment]:
-        """Let an open payment end like this; returns it as it ended."""
+        """Move the payment to `state` if it is still open, and return its record."""
         while True:
             record = await self.found(payment)
             if record.value.state is not ProviderPaymentState.OPEN:

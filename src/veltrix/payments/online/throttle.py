@@ -65,7 +65,7 @@ class _Place(NamedTuple):
 
 
 class ProviderThrottle:
-    """The turns of one account, in order, and the line of payments that are opened later."""
+    """Rate-limits the requests of one account, and tracks the queue of payments that wait for a checkout."""
 
     def __init__(self, clock: Clock) -> None:
         self.limit = RateLimit()
@@ -80,11 +80,11 @@ class ProviderThrottle:
         """The payments that wait, in the order of joining."""
         self._numbers = count(1)
         self._opened_s: deque[float] = deque(maxlen=_REMEMBERED)
-        """When the line began, or the latest payments left it."""
+        """The times at which the queue formed and the latest payments left it."""
 
     @property
     def wait_s(self) -> float:
-        """How long a new payment waits."""
+        """The estimated wait of a payment that joins the queue now."""
         return self._after(len(self._line))
 
     @property
@@ -94,7 +94,7 @@ class ProviderThrottle:
 
     @contextmanager
     def opening(self) -> Iterator[None]:
-        """Count a checkout that skips the line. Simultaneous buyers would all find the queue empty."""
+        """Count a checkout that skips the queue. Simultaneous buyers would all find the queue empty."""
         self._opening += 1
         try:
             yield
@@ -102,11 +102,10 @@ class ProviderThrottle:
             self._opening -= 1
 
     def waits(self, payment: str) -> bool:
-        """Whether a payment is in line."""
         return payment in self._line
 
     def joined(self, payment: str) -> float:
-        """Let a payment stand in line, if it does not yet; returns how long it still waits."""
+        """Queue a payment unless it is already queued, and return its estimated wait in seconds."""
         if not self._line:
             self._opened_s = deque([self._clock.monotonic_s()], maxlen=_REMEMBERED)
         if payment not in self._line:
@@ -115,24 +114,27 @@ class ProviderThrottle:
         return self._after(max(0, len(self._line) - 1 - behind))
 
     def left(self, payment: str) -> None:
-        """A payment is opened now, or was by another process."""
+        """Remove a payment from the queue because this process or another has opened its checkout."""
         if self._line.pop(payment, None) is not None:
             self._opened_s.append(self._clock.monotonic_s())
 
     def forget_until(self, joined_ms: int) -> None:
-        """Forget the payments that joined the line by this time: other processes have opened them."""
+        """Forget the payments that joined the queue by this time: other processes have opened them."""
         for payment in list(
             takewhile(lambda payment: self._line[payment].joined_ms <= joined_ms, self._line)
         ):
             del self._line[payment]
 
-    def _after(self, others: int) -> float:
-        """How long it takes until so many payments are made: as fast as the provider allows, or as they were
-        lately, if this machine is slower."""
-        each_s = 1 / (self.limit.buyers_per_s * self._share)
-        if others and len(self._opened_s) > _ENOUGH:
-            each_s = max(each_s, (self._clock.monotonic_s() - self._opened_s[0]) / len(self._opened_s))
-        return self._queued / self.per_s + others * each_s
+    def _after(self, payments_ahead: int) -> float:
+        """Estimate the wait from the provider's rate limit, or from the recently observed rate if that is
+        lower.
+        """
+        per_payment_s = 1 / (self.limit.buyers_per_s * self._share)
+        if payments_ahead and len(self._opened_s) > _ENOUGH:
+            per_payment_s = max(
+                per_payment_s, (self._clock.monotonic_s() - self._opened_s[0]) / len(self._opened_s)
+            )
+        return self._queued / self.per_s + payments_ahead * per_payment_s
 
     @property
     def per_s(self) -> float:
@@ -146,8 +148,7 @@ class ProviderThrottle:
         return min(self._slowed_share + growth, 1.0)
 
     def slow_down(self) -> None:
-        """The provider refused a request as one too many. Others that it refuses within a second say nothing
-        new."""
+        """Lower the rate after the provider reported too many requests, at most once per second."""
         now_s = self._clock.monotonic_s()
         if now_s >= self._slowed_s + 1:
             self._slowed_share, self._slowed_s = max(self._share * _SLOWDOWN, _SHARE_MIN), now_s
@@ -173,6 +174,8 @@ class ProviderThrottle:
 
 
 def ask_again_s(wait_s: float) -> int:
-    """When a client should retry while its checkout waits this long. Otherwise thousands of waiting clients
-    would slow registrations down."""
+    """Return a client's polling interval.
+
+    It grows with the wait, because thousands of polling clients would otherwise slow registrations down.
+    """
     return round(min(max(wait_s / _RETRIES_PER_WAIT, _RETRY_MIN_S), _RETRY_MAX_S))

@@ -1,4 +1,8 @@
-"""Stores online money that the organizer has to settle, and the comparisons with providers that find it."""
+"""Stores unaccounted online payments and refunds: those that do not match the ledger, for example after a
+restore, and that the organizer must settle.
+
+Also stores the progress of the comparisons with providers that detect them.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +59,7 @@ class BookEntry(msgspec.Struct, frozen=True):
 
 
 class Unaccounted(msgspec.Struct):
-    """`amount_minor` and `at_ms` are those of the payment, or of the refund that is in question.
+    """A payment or refund that does not match the ledger.
 
     Of an unknown payment, `listed` is the provider's description, `registration` the one that it was begun
     for if that is known, and `target` the one that it is being assigned to. `refund` and `attempt` are those
@@ -90,17 +94,17 @@ class Unaccounted(msgspec.Struct):
         return sum(entry.amount_minor for entry in self.entries)
 
     def book(self, kind: str, total_minor: int, now_ms: int) -> None:
-        """Bring the sum of the entries of a kind to this total."""
+        """Add an entry, if needed, so that the entries of this kind sum to `total_minor`."""
         booked_minor = sum(entry.amount_minor for entry in self.entries if entry.kind == kind)
         if total_minor != booked_minor:
             self.entries.append(BookEntry(kind, total_minor - booked_minor, now_ms))
 
 
 class Comparison(msgspec.Struct):
-    """The payments begun between `since_ms` and `until_ms` are to be compared; `after` is the next page.
+    """The progress of comparing the provider's payments from `since_ms` to `until_ms` with our records.
 
-    Once it `is_complete`, it is repeated for checkouts that may have been open at `until_ms`. `problem` says
-    why the last try failed.
+    `after` is the cursor of the next page, and `problem` the last error. A complete comparison is repeated
+    for checkouts that may have been open at `until_ms`.
     """
 
     since_ms: int
@@ -111,7 +115,7 @@ class Comparison(msgspec.Struct):
 
 
 def derived_id(provider_id: str) -> str:
-    """Our id for something at the provider whose own id is missing or taken."""
+    """Derive a payment id from the provider's id, for use when our own id is missing or taken."""
     return PAYMENT + command_id((provider_id, "taken over")).partition("_")[2]
 
 
@@ -127,15 +131,20 @@ async def record_of(
 
 
 def has_refunded_ticket(event: Event, registration: Registration) -> bool:
-    """Whether a refund that was taken over has lowered the price of a valid seat, or left it unpaid."""
+    """Return whether a refund made at the provider has lowered a valid ticket's price, or left the ticket
+    unpaid.
+    """
     is_valid = registration.status in SEATED and event.status is not EventStatus.CANCELLED
     is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_seats())
     return is_lowered or statement_of(event, registration).due_minor > 0
 
 
 class UnaccountedStore:
-    """Records of `current` and `comparisons` are always due at some time, so that those of all organizers can
-    be listed. Comparisons have the id of their account. Settled items have no personal data."""
+    """Stores unaccounted items and comparisons.
+
+    Records in `current` and `comparisons` always have a due time, so that they can be listed across
+    organizers. A comparison has its account's id. Settled items have no personal data.
+    """
 
     def __init__(self, documents: Documents, queries: Queries, signer: Signer, entropy: Entropy) -> None:
         self._queries = queries
@@ -165,7 +174,7 @@ class UnaccountedStore:
         await self.current.remove(document.organizer, record.id)
 
     async def is_unsettled(self, value: Unaccounted) -> bool:
-        """A refunded ticket is settled as soon as it is cancelled, or paid again."""
+        """Return whether the item still needs action. Cancelling or repaying a refunded ticket settles it."""
         if value.kind is not UnaccountedKind.REFUNDED_TICKET or value.state is not UnaccountedState.OPEN:
             return value.state in (
                 UnaccountedState.OPEN,
@@ -199,7 +208,7 @@ class UnaccountedStore:
         return [record for record in records if not record.value.is_complete]
 
     async def for_books(self, organizer: str) -> list[Unaccounted]:
-        """All real money, settled or not."""
+        """Return all items, settled or not, except those of test accounts."""
         records = [*await self.all_current(organizer), *await self._settled.load_all(organizer)]
         items = {record.id: record.value for record in records}.values()
         return [item for item in items if not item.account.endswith(TEST_SUFFIX)]
@@ -214,7 +223,9 @@ class UnaccountedStore:
         )
 
     async def compare_again(self, organizer: str, now_ms: int) -> None:
-        """A forgotten checkout may have been completed: a webhook has named it, or its hold is due."""
+        """Make completed comparisons due now, because a checkout lost in a restore may have been paid
+        since.
+        """
         for record in await self.comparisons.load_all(organizer):
             if record.value.is_complete and not record.value.after:
                 await self.comparisons.change(record, record.value, due_ms=now_ms)

@@ -173,7 +173,7 @@ class UnaccountedOperations:
         self, record: Record[Unaccounted], action: SettleAction, target: str
     ) -> Record[Unaccounted]:
         record = await self._decide(record, action, target)
-        with suppress(PortError, Problem):  # it is due
+        with suppress(PortError, Problem):  # the background worker retries
             record = await self._work.advance(record)
         return record
 
@@ -207,7 +207,7 @@ class UnaccountedOperations:
 async def describe(
     queries: Queries, vault: Vault, payments: RecordStore[PaymentRecord], item: Sequence[Record[Unaccounted]]
 ) -> UnaccountedOut:
-    """`item` is one of `UnaccountedStore.unsettled`."""
+    """Build the API representation of an item returned by `UnaccountedStore.unsettled`."""
     record = item[0]
     value, listed = record.value, record.value.listed
     name, email = ("", "") if listed is None else (listed.payer_name, listed.payer_email)
@@ -239,7 +239,7 @@ async def describe(
 async def _payer(
     queries: Queries, vault: Vault, payments: RecordStore[PaymentRecord], record: Record[Unaccounted]
 ) -> Person | None:
-    """Whoever began the payment. If that is not stored, the contact, unless the tickets were transferred."""
+    """Return the stored payer, or else the registration's contact unless the tickets were transferred."""
     value = record.value
     if value.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
         payment = await payments.get(record.document.organizer, value.payment)

@@ -1,4 +1,6 @@
-"""Carries out the organizer's decision about an unknown payment, and follows it daily at the provider."""
+"""Refunds or assigns an online payment that has no registration, as the organizer decided, and checks its
+state at the provider daily.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,10 @@ class UnaccountedWork:
         await self.work.run(poll_s=limits.TAKEOVER_POLL_S)
 
     async def advance(self, record: Record[Unaccounted]) -> Record[Unaccounted]:
-        """Returns the item as it is then. Raises `PortError` or `Problem` if that must be repeated."""
+        """Run the item's next step and return the updated record.
+
+        Raises `PortError` or `Problem` if a retry is needed.
+        """
         organizer, value = record.document.organizer, deepcopy(record.value)
         if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
             return await self._save(record, value, is_over=not await self._store.is_unsettled(value))
@@ -90,21 +95,23 @@ class UnaccountedWork:
         refunds = await provider.refunds(account.opened, status.reference, value.currency)
         value.book("refund", -_sent_minor(refunds), now_ms)
         value.book("dispute", -status.withdrawn_minor, now_ms)
-        ours = next((refund for refund in refunds if value.refund and refund.order == value.refund), None)
+        own_refund = next(
+            (refund for refund in refunds if value.refund and refund.order == value.refund), None
+        )
         rest_minor = value.left_minor - sum(
             refund.amount_minor for refund in refunds if refund.awaits_balance
         )
-        if value.state is UnaccountedState.REFUNDING and ours is None and rest_minor > 0:
+        if value.state is UnaccountedState.REFUNDING and own_refund is None and rest_minor > 0:
             amount = rest_minor, value.currency
             await self._payments.wait_for_throttle(organizer)
             try:
                 order = RefundOrder(value.refund, value.attempt, value.payment, status.reference, *amount)
-                ours = await provider.refund(account.opened, order)
+                own_refund = await provider.refund(account.opened, order)
             except Rejected as error:
-                ours = ProviderRefund("", RefundState.FAILED, str(error))
-            refunds = [*refunds, replace(ours, amount_minor=rest_minor)]
+                own_refund = ProviderRefund("", RefundState.FAILED, str(error))
+            refunds = [*refunds, replace(own_refund, amount_minor=rest_minor)]
             value.book("refund", -_sent_minor(refunds), now_ms)
-        value.detail = value.detail if ours is None else ours.detail
+        value.detail = value.detail if own_refund is None else own_refund.detail
         waiting_minor = sum(refund.amount_minor for refund in refunds if refund.awaits_balance)
         if 0 < value.left_minor <= waiting_minor:
             value.state = UnaccountedState.REFUNDING

@@ -17,11 +17,11 @@ from veltrix.web.meters import Meters
 _log = get_logger("registration")
 
 _KIND: Final = "unresolved_refund"
-"""Its documents are empty, have the refund's id, and are due since the failure."""
+"""Documents of this kind are empty, have the refund's id, and are due from the time of the failure."""
 
 
 async def unresolved_refunds(documents: Documents, now_ms: int) -> list[Document]:
-    """Those of all organizers, the oldest first, up to `MONITORED_ITEMS_MAX`."""
+    """Return up to `MONITORED_ITEMS_MAX` unresolved refunds of all organizers, oldest first."""
     return await documents.due(_KIND, now_ms, limits.MONITORED_ITEMS_MAX)
 
 
@@ -32,7 +32,10 @@ class UnresolvedRefundIndex:
         self._meters = meters
 
     async def update(self, payment: Record[PaymentRecord]) -> None:
-        """Only the process that adds a failure counts and logs it."""
+        """Update the index with a payment's failed refunds.
+
+        Only the process that adds a failure counts and logs it.
+        """
         value, organizer, event = payment.value, payment.document.organizer, payment.document.event
         for refund in value.refunds:
             if refund.state is not RefundState.FAILED or value.provider == PRACTICE:

@@ -1,4 +1,4 @@
-"""Counts the webhooks of payment providers, and records whose are refused.
+"""Counts the webhooks of payment providers, and records which organizers have refused ones.
 
 Anybody can post to a webhook's URL. A rejected request counts as refused only if it names one of the
 organizer's payments for which a webhook is really missing: buyers know their payment's id. The rest is junk.
@@ -26,7 +26,7 @@ PAYMENT_ID: Final = re.compile(PAYMENT.encode() + rb"[0-9a-f]{32}")
 
 
 async def organizers_with_refused_webhooks(documents: Documents, now_ms: int) -> list[str]:
-    """Those with a refusal in this period or the last one."""
+    """Return the organizers with a refused webhook in the current or previous period."""
     refusals = await documents.due(_KIND, now_ms, limits.MONITORED_ITEMS_MAX)
     return sorted({refusal.organizer for refusal in refusals if refusal.expires_ms > now_ms})
 
@@ -58,9 +58,9 @@ class WebhookMonitor:
         reason: str,
         lacks_webhook: Callable[[Record[PaymentRecord]], Awaitable[bool]],
     ) -> bool:
-        """Returns whether it counts as refused."""
-        named = PAYMENT_ID.search(body)
-        payment = None if named is None else await self._payments.get(organizer, named[0].decode())
+        """Count a rejected webhook. Return True if it counts as refused, and False if it is junk."""
+        id_match = PAYMENT_ID.search(body)
+        payment = None if id_match is None else await self._payments.get(organizer, id_match[0].decode())
         if payment is None or not await lacks_webhook(payment):
             self.junk()
             return False

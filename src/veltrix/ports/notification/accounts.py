@@ -1,4 +1,7 @@
-"""Organizers' own mail accounts. Registration stores and tests them, and notification sends through them."""
+"""Organizers' own mail accounts.
+
+The registration service stores and tests them, and the notification service sends through them.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,7 @@ class ImapServer(msgspec.Struct, frozen=True):
 
 
 class MailAccount(msgspec.Struct, frozen=True):
-    """`sender` is the address that mails come from."""
+    """The settings of an SMTP account. `sender` is the From address."""
 
     host: str
     port: int
@@ -87,11 +90,11 @@ class AccessTokens(Protocol):
     """The OAuth tokens of one app."""
 
     async def current(self) -> str:
-        """Raises `NoToken`."""
+        """Return a valid access token, or raise `NoToken`."""
         ...
 
     def discard(self) -> None:
-        """The mail server has refused the current token."""
+        """Discard the current token after the mail server has refused it."""
         ...
 
 
@@ -110,7 +113,7 @@ class InboxPage(NamedTuple):
 
 class MailAccounts(Protocol):
     async def find(self, organizer: str) -> MailAccount | None:
-        """The current account. Raises the ports' errors."""
+        """Return the organizer's account, if any. Raises `PortError`."""
         ...
 
 
@@ -119,7 +122,7 @@ class MailServers(Protocol):
     for what a server does."""
 
     async def send(self, account: MailAccount, mail: Mail) -> Attempt:
-        """Try once. The mail is from the account's address."""
+        """Make one attempt to send the mail from the account's address."""
         ...
 
     async def check(self, account: MailAccount, mail: Mail | None = None) -> AccountFault | None:

@@ -1,4 +1,7 @@
-"""Admin actions: what operators ask notification to do (replay, release, ping …), and how it is done."""
+"""Admin actions: queued tasks for the notification service, such as resending notices or pinging an endpoint.
+
+A notice is one mail or webhook to one recipient.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeStatus, Wa
 REPLAYED: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
 )
-"""What a replay opens again if its action names no statuses."""
+"""The statuses that a replay reopens by default."""
 DIRECT_RECIPIENT: Final = "test"
 """The stored recipient of the notices of all direct mails."""
 
@@ -146,7 +149,7 @@ class Progress:
 
 
 class ActionProgress(Protocol):
-    """What others may read of how actions are carried out."""
+    """Read-only access to the progress of admin actions."""
 
     async def progress(self) -> Progress:
         """How far actions are carried out."""
@@ -154,7 +157,7 @@ class ActionProgress(Protocol):
 
 
 class ActionExecutor(ActionProgress, Protocol):
-    """Written only by notification, in the store that also has the notices."""
+    """Applies admin actions to the notice store. Only the notification service uses it."""
 
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
@@ -180,7 +183,9 @@ class ActionExecutor(ActionProgress, Protocol):
         ...
 
     async def change_mail_usage(self, target: str, usage: Usage, version: int) -> bool:
-        """Record it and increase its version, if that is still `version`; else return False."""
+        """Store a target's mail usage and increment its version, if that is still `version`; else return
+        False.
+        """
         ...
 
     async def resume(self, target: str, now_ms: int) -> None:

@@ -1,5 +1,7 @@
-"""Files that go with a mail: the invoices of a registration. Registration makes them, notification sends
-them."""
+"""Invoice attachments of mails.
+
+The registration service renders them, and the notification service sends them.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +15,11 @@ from veltrix.domain.orders.registration import Invoice, Registration
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """A PDF. `title` says what it is, in the mail's language: “Invoice HC27-0001”. `number` is its place
-    among the event's invoices, and `cancels` says that it cancels one. `notes` are what the mail says about
-    it. Without `content` it could not be made, and the mail only has its link."""
+    """An invoice PDF. `title` is in the mail's language (“Invoice HC27-0001”), `number` is its position among
+    the event's invoices, `cancels` marks a cancellation, and `notes` are shown in the mail.
+
+    `content` is empty if rendering failed; the mail then has only a link.
+    """
 
     title: str
     name: str
@@ -26,7 +30,7 @@ class Attachment:
 
 
 class Attachments(Protocol):
-    """Makes the files of mails, in the background: mails without files do not wait."""
+    """Renders attachments in the background, so that other mails are not delayed."""
 
     def find(
         self,
@@ -36,7 +40,10 @@ class Attachments(Protocol):
         invoices: Sequence[Invoice],
         language: str,
     ) -> Sequence[Attachment] | float:
-        """The files of a mail in this language, once; or in how many seconds to ask again. Never raises."""
+        """Hand over a mail's attachments once they are ready, or return the seconds until the next try.
+
+        Never raises.
+        """
         ...
 
     async def close(self) -> None:

@@ -79,11 +79,11 @@ class Post:
     at_s: int
     trace: str = ""
     headers: Mapping[str, str] | None = None
-    """Those of a body that is no CloudEvent."""
+    """The HTTP headers for a body that is not a CloudEvent."""
 
 
 class MailTransport(Protocol):
-    """Sends mail. Never raises an error for what the other side does."""
+    """Sends mail. Remote failures are returned as results, never raised."""
 
     @property
     def name(self) -> str:
@@ -91,7 +91,10 @@ class MailTransport(Protocol):
         ...
 
     async def send(self, mail: Mail) -> Attempt:
-        """Try once, within `limits.SEND_TIMEOUT_S`. The same notice sent twice is the same message."""
+        """Make one delivery attempt within `limits.SEND_TIMEOUT_S`.
+
+        Resending a notice sends the same message.
+        """
         ...
 
     async def forget(self, notices: list[str]) -> None:
@@ -105,10 +108,10 @@ class MailTransport(Protocol):
 
 
 class WebhookTransport(Protocol):
-    """Posts webhooks. Never raises an error for what the other side does."""
+    """Posts webhooks. Remote failures are returned as results, never raised."""
 
     async def post(self, post: Post) -> Attempt:
-        """Try once, within `limits.OUTBOUND_TIMEOUT_S` in all, answer included."""
+        """Make one delivery attempt within `limits.OUTBOUND_TIMEOUT_S`, including the response."""
         ...
 
     async def close(self) -> None:
@@ -128,14 +131,14 @@ class Unfit(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The reason, and for `NOT_PUBLIC` the address and its reserved use."""
+    """The reason for rejecting a URL. For `NOT_PUBLIC`, `shown` has the address and its reserved use."""
 
     unfit: Unfit
     shown: str = ""
 
 
 class Destinations(Protocol):
-    """Checks URLs."""
+    """Validates webhook URLs."""
 
     async def judge(self, url: str) -> Finding | None:
         """Why a URL cannot be saved; None if it can.

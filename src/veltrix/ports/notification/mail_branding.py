@@ -13,18 +13,21 @@ _LOGO_HEIGHT: Final = 56
 
 
 def branding_values(branding: Branding, base_url: str, *, with_cover: bool) -> dict[str, object]:
-    """`with_cover`: show the event's picture. Mail programs want the size of the logo in its tag."""
+    """Return the layout's branding variables, including the event's picture if `with_cover`.
+
+    Mail clients need the logo's size in its tag.
+    """
     branding = branding.with_absolute_links(base_url)
     width, height = branding.logo_width, branding.logo_height
-    share = min(1.0, _LOGO_WIDTH / max(width, 1), _LOGO_HEIGHT / max(height, 1))
+    scale = min(1.0, _LOGO_WIDTH / max(width, 1), _LOGO_HEIGHT / max(height, 1))
     shades = shades_of(branding.colour or _ACCENT)
     return {
         "accent": shades.light,
         "accent_dark": shades.dark,
         "brand": branding.name,
         "logo": base_url + branding.logo if branding.logo else "",
-        "logo_width": str(max(1, round(width * share))),
-        "logo_height": str(max(1, round(height * share))),
+        "logo_width": str(max(1, round(width * scale))),
+        "logo_height": str(max(1, round(height * scale))),
         "cover": base_url + branding.picture if branding.picture and with_cover else "",
         "has_contact": bool(branding.contact),
         "imprint": branding.imprint,

@@ -9,20 +9,25 @@ from __future__ import annotations
 from typing import Final
 
 ACTION_PARTITION: Final = -1
-"""An admin action led to it: a ping, a webhook about a record, or a direct mail. `seq` is the action's."""
+"""Notices caused by an admin action: pings, webhooks about records, and direct mails.
+
+`seq` is the action's.
+"""
 
 TICKETS_PARTITION: Final = -2
-"""It has tickets that somebody asked for again."""
+"""Notices that resend tickets on request."""
 
 MESSAGE_PARTITION: Final = -3
-"""It has a message. `seq` is the number of the action that began it, so nobody can get two notices of one
-message."""
+"""Notices of an organizer's message.
+
+`seq` is the number of the action that started the message, so nobody gets it twice.
+"""
 
 FOLLOW_UPS: Final = -16
-"""This or less: it is sent some time after a fact, such as a request or a reminder to pay."""
+"""The highest partition of notices that are sent some time after a fact, such as payment reminders."""
 
 _CHANGE_STEP: Final = 10_000
-"""More than there can be partitions."""
+"""A step greater than any possible number of partitions."""
 
 
 def change_partition(fact_partition: int, position: int) -> int:

@@ -1,7 +1,9 @@
-"""The store of notices: the position in the facts, the notices, their attempts, and the state of targets.
+"""The store of notices.
 
-`Notices` is how notification writes it, `Deliveries` what the API and metrics read. `admin_actions.py` has a
-third port of the same store.
+A notice is one mail or webhook to one recipient; a target is the endpoint or mail server that receives it.
+
+The notification service writes through `Notices`, and the API and metrics read through `Deliveries`.
+`admin_actions.py` has a third port of the same store.
 """
 
 from __future__ import annotations
@@ -23,9 +25,9 @@ HELD = "held: it may have been sent before the restore"
 LEASE_LOST: Final = "no result came within the lease"
 """Detail of an attempt whose process did not record a result."""
 HELD_UNKNOWN: Final = "held: it may have arrived"
-"""The same after an attempt with unknown outcome, if `on_unknown` is `hold`."""
+"""Detail of a notice that is held after an attempt with unknown outcome, if `on_unknown` is `hold`."""
 BOOKED_TOGETHER: Final = "another mail lists all dates that were booked together"
-"""Detail of a notice about a single one of these dates, which is not sent."""
+"""Detail of a notice about one date of a booking, which a mail about all dates replaces."""
 NOTHING_TO_PAY: Final = "it was paid, or nothing is held any more"
 """Detail of a request or reminder to pay that was not needed when it became due."""
 OVER_BUDGET: Final = "it waits for the sending limit"
@@ -72,11 +74,11 @@ class NoticeStatus(StrEnum):
 
 
 OPEN: Final = frozenset({NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN})
-"""These may still be attempted; every other status is final."""
+"""The statuses of notices that may still be attempted; all others are final."""
 FAILED: Final = frozenset(
     {NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED, NoticeStatus.SUPPRESSED}
 )
-"""Nobody got these. Stores find them quickly."""
+"""The final statuses of undelivered notices, which stores can look up quickly."""
 
 
 @dataclass(slots=True)
@@ -119,23 +121,26 @@ class Notice:
 
     @property
     def stored_channel(self) -> str:
-        """Databases index their queues by this column."""
+        """The value of the channel column, by which databases index their queues."""
         return account_target(self.organizer) if self.own_account else self.channel
 
     @property
     def may_use_account(self) -> bool:
-        """Organizers can read what goes through their account, and a `sign_in` link opens every team of
-        its recipient."""
+        """Whether the organizer's mail account may send this notice.
+
+        Sign-in links are excluded: organizers can read their account's mail, and the link opens all of the
+        recipient's teams.
+        """
         return self.channel == EMAIL and self.kind != NoticeKind.SIGN_IN
 
     @property
     def is_direct(self) -> bool:
-        """Whether its mail is stored in the admin action `seq`."""
+        """Whether the notice's mail is stored in the admin action `seq`."""
         return spec_of(self.kind).source is Source.DIRECT
 
     @property
     def is_external(self) -> bool:
-        """Whether it goes to a server that an organizer chose."""
+        """Whether the notice goes to a server that an organizer chose."""
         return self.own_account or self.channel == WEBHOOK
 
     @property
@@ -145,22 +150,22 @@ class Notice:
 
     @property
     def is_delayed_request(self) -> bool:
-        """Whether it is its fact's own notice, which asks for an online payment some minutes later."""
+        """Whether this notice is a request for online payment, sent some minutes after its fact."""
         return self.partition <= FOLLOW_UPS and self.kind == NoticeKind.HELD
 
     @property
     def is_delayed_result(self) -> bool:
-        """Whether it is its fact's own notice, which says that a draw has waitlisted an entry."""
+        """Whether this notice is the delayed result for an entry that a draw has waitlisted."""
         return self.partition <= FOLLOW_UPS and self.kind in (NoticeKind.DRAW_WAITLISTED, NoticeKind.TICKET)
 
     @property
     def first_due_ms(self) -> int:
-        """When it is due for its first attempt."""
+        """The due time of the first attempt."""
         return self.created_ms - HEAD_START_MS if self.kind in URGENT else self.created_ms
 
     @property
     def to_endpoint(self) -> bool:
-        """Whether it goes to an organizer's endpoint. All other notices go to people."""
+        """Whether the notice goes to an organizer's endpoint rather than to a person."""
         return self.channel == WEBHOOK
 
     @property
@@ -176,8 +181,11 @@ def account_target(organizer: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ConcurrencyLimit:
-    """What a claim may take for one target. `rate_per_s` 0: no limit; `burst` notices may go at once. `hold`:
-    a notice whose lease ran out waits for an operator instead of its next attempt."""
+    """The claim limits of one target: at `most` this many notices, at `rate_per_s` (0: unlimited) with bursts
+    of `burst`.
+
+    With `hold`, a notice whose lease expired waits for an operator instead of being retried.
+    """
 
     most: int
     rate_per_s: float = 0.0
@@ -292,12 +300,11 @@ class Notices(Protocol):
         ...
 
     async def correct_times(self, now_ms: int) -> int:
-        """Correct what is due too late because the clock was ahead when it was written, and return how many
-        notices that were.
+        """Correct due times that were written while the clock was ahead, and return the number of notices
+        changed.
 
-        What was not tried yet is due now, except for follow-ups, which are to be sent later. After an
-        attempt in what is the future again, the wait or the lease is as long as it was to be, from now on.
-        Nor does a destination rest for longer.
+        Unattempted notices become due now, except follow-ups. If the last attempt lies in the future, its
+        retry delay or lease restarts now. The pauses of targets are limited in the same way.
         """
         ...
 
@@ -334,7 +341,7 @@ class Notices(Protocol):
         ...
 
     async def held(self) -> int:
-        """How many are held."""
+        """Return the number of held notices."""
         ...
 
     async def counts(self) -> dict[NoticeStatus, int]:
@@ -389,7 +396,7 @@ class Delivery:
 
     @property
     def held(self) -> bool:
-        """Whether it waits for an operator."""
+        """Whether the notice waits for an operator's decision."""
         return self.status is NoticeStatus.UNKNOWN and self.due_ms is None
 
     @property
@@ -422,7 +429,7 @@ class AttemptRow:
 
     @property
     def latency_ms(self) -> int:
-        """How long it took; 0 if the clock was set back meanwhile."""
+        """The duration of the attempt; 0 if the clock was set back meanwhile."""
         return max(0, self.ended_ms - self.started_ms)
 
 
@@ -457,12 +464,12 @@ class BudgetReads(Protocol):
         ...
 
     async def over_budget(self, target: str) -> int:
-        """How many of its mails wait with the detail `OVER_BUDGET`."""
+        """Return the number of the target's mails that wait with the detail `OVER_BUDGET`."""
         ...
 
 
 class Deliveries(BudgetReads, Protocol):
-    """Reads. Pages are ordered and bounded by `limit`."""
+    """Read-only queries on notices. Pages are ordered and bounded by `limit`."""
 
     async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
         """Matching notices, newest first, with a `place` less than `before` (None: from the newest)."""
@@ -498,8 +505,11 @@ class Deliveries(BudgetReads, Protocol):
         ...
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
-        """An organizer's mails that were only written to files, newest first, with a `place` between `after`
-        and `before` (None: from the newest). Not messages: they have no tickets to make up for."""
+        """Return an organizer's mails that were only written to files, newest first, with a `place` between
+        `after` and `before` (None: from the newest).
+
+        Organizers' messages are excluded, because they contain no tickets to resend.
+        """
         ...
 
     async def unsent_count(self, partition: int, seq: int) -> int:

@@ -1,7 +1,7 @@
-"""Checks and previews custom texts of mails before they are used.
+"""Validates and previews organizers' custom mail texts.
 
-Organizers edit their texts through registration, and notification writes the mails; this port connects the
-two. It only computes, with limited cost, and neither reads nor stores anything.
+Texts are edited in the registration service and rendered by the notification service; this port connects the
+two. It does no I/O, and its cost is bounded.
 """
 
 from __future__ import annotations
@@ -98,8 +98,10 @@ class ReplacedNotice:
 
 
 class Previews(Protocol):
-    """Checks and previews. `faults` checks `kind` and `locale`; the other methods may raise `ValueError` for
-    them."""
+    """Validates and renders mail texts.
+
+    `faults` reports an invalid `kind` or `locale`; other methods may raise `ValueError`.
+    """
 
     @property
     def kinds(self) -> Sequence[str]:
@@ -155,14 +157,19 @@ class Previews(Protocol):
         identity: str,
         branding: Branding = NO_BRANDING,
     ) -> bytes:
-        """The same as a complete mail to `recipient`. Raises `ValueError` for an invalid e-mail address."""
+        """Render the preview as a complete mail to `recipient`.
+
+        Raises `ValueError` for an invalid e-mail address.
+        """
         ...
 
     def customized(
         self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
     ) -> Letter | None:
-        """A letter in the organizer's words for this notice, with the text of `seats` in that variable. None
-        if no template fits the reader."""
+        """Render the organizer's template for this notice, with `seats` as the ticket list.
+
+        Return None if no template fits the recipient.
+        """
         ...
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:

@@ -1,6 +1,6 @@
 """The store of notification settings: endpoints, suppressions, custom texts and admin actions.
 
-Registration writes it through its API, notification reads it. It has no e-mail addresses, only their hashes
+The registration service writes it, and the notification service reads it. Addresses are stored only as hashes
 under a key of the deployment (`sealing.AddressHashes`).
 """
 
@@ -56,8 +56,11 @@ class Reason(StrEnum):
 
 
 OF_PEOPLE: Final = frozenset({Reason.MANUAL, Reason.UNSUBSCRIBE})
-"""Reasons that people gave. They count for every spelling of an address (`addresses.spellings`). Bounces and
-complaints do not: mail to another spelling went to another mailbox."""
+"""Reasons that come from a person's decision.
+
+They apply to every spelling of an address (`addresses.spellings`). Bounces and complaints do not, because
+another spelling may be another mailbox.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,9 +116,11 @@ class Suppression:
 
     @property
     def reported(self) -> tuple[str, str]:
-        """What is known of the address, and the notice whose mail came back, if a mail server reported it."""
-        known, _, notice = self.detail.rpartition(" ")
-        return (known, notice) if is_id(NOTICE, notice) else (self.detail, "")
+        """`detail`, split into its text and the id of the notice that a mail server reported (empty if
+        none).
+        """
+        description, _, notice = self.detail.rpartition(" ")
+        return (description, notice) if is_id(NOTICE, notice) else (self.detail, "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,11 +176,11 @@ class Suppressions(Protocol):
     """Addresses that get no mail, by category. Preferences of people are suppressions too."""
 
     async def suppress(self, suppressions: Sequence[Suppression]) -> int:
-        """Add them; existing ones stay as they are. Returns how many are new."""
+        """Add suppressions, skipping existing ones, and return the number added."""
         ...
 
     async def unsuppress(self, organizer: str, address: str, category: str) -> bool:
-        """Remove one; False if it does not exist."""
+        """Remove a suppression; return False if it does not exist."""
         ...
 
     async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
@@ -185,7 +190,7 @@ class Suppressions(Protocol):
     async def suppressions(
         self, organizer: str, after: tuple[str, str] | None, limit: int
     ) -> list[Suppression]:
-        """An organizer's, by (address, category), greater than `after`."""
+        """Return a page of an organizer's suppressions after `after`, ordered by (address, category)."""
         ...
 
 
@@ -199,7 +204,7 @@ class Templates(Protocol):
     async def template(
         self, organizer: str, kind: str, locale: str, version: int | None = None
     ) -> NoticeTemplate | None:
-        """That version, or the latest."""
+        """Return the given version of a template, by default the latest."""
         ...
 
     async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
@@ -212,7 +217,7 @@ class Templates(Protocol):
 
 
 class NotificationSettingsStore(Endpoints, Suppressions, Templates, AdminActions, Protocol):
-    """The whole store."""
+    """The combined interface of all notification settings."""
 
     async def revision(self) -> int:
         """A number that rises with every change of endpoints, secrets and templates. While it stays the same,

@@ -1,4 +1,6 @@
-"""Tells notification which mails registration has withheld (`commands/mail_limit.py`)."""
+"""Lets the notification service look up mails that were withheld by the per-recipient limit
+(`commands/mail_limit.py`).
+"""
 
 from __future__ import annotations
 

@@ -34,8 +34,11 @@ class BankTransferView(NamedTuple):
 def bank_transfer_view(
     occurrences: Sequence[BookedOccurrence], due_minor: int, fmt: Formatter
 ) -> BankTransferView | None:
-    """None unless the buyer chose a bank transfer and an amount is due. Like the invoice, the instructions
-    use the first registration's payment reference; an open invoice's due date takes precedence."""
+    """Return the payment instructions, or None unless the buyer chose a bank transfer and an amount is due.
+
+    Like the invoice, they use the first registration's payment reference. An open invoice's due date takes
+    precedence.
+    """
     first, event = next((booked for booked in occurrences if booked.registration.payment), occurrences[0])
     spec = event.spec
     account = None if spec.payment is None else spec.payment.transfer

@@ -211,8 +211,10 @@ class BookingActions:
         _require_success(job)
 
     async def step(self, context: _Context) -> int | None:
-        """The first step computes each registration's share; the second submits the commands and sends one
-        mail."""
+        """Run one job step.
+
+        The first computes each registration's share; the second submits the commands and sends one mail.
+        """
         params, progress = context.params, context.progress
         registration = await self._queries.registration(params.registration)
         if registration is None:
@@ -270,8 +272,10 @@ class BookingActions:
     async def _decide_refund(
         self, context: _Context, registration: Registration, *, keep: bool
     ) -> int | None:
-        """The first step finds the registrations concerned; the second submits the decision and sends one
-        mail."""
+        """Run one step of a refund decision.
+
+        The first finds the registrations; the second submits the decision and sends one mail.
+        """
         progress = context.progress
         if progress.undecided is UNSET:
             occurrences = await self.dates.cancelled_with(registration)
@@ -434,14 +438,19 @@ def _plan_payment(
 def _transferred_shares(
     params: PayParams, order: OrderOccurrences, addressed: Registration
 ) -> dict[str, int]:
-    """The buyer's own tickets are paid before transferred ones, except those of the addressed occurrence,
-    whose page asks for them. The door collects only for the buyer's own."""
+    """Return the payment's shares for transferred tickets, by registration id.
+
+    The buyer's own tickets are paid first, except for transferred ones of the addressed occurrence, whose
+    page asks for them. Payments at the door cover only the buyer's own.
+    """
     if params.amount_minor < 0 or params.source in DOOR_SOURCES:
         return {}
     due = order.transferred_due()
-    here = {booked.registration.id for booked in order.transferred if booked.event.id == addressed.event}
+    same_event_ids = {
+        booked.registration.id for booked in order.transferred if booked.event.id == addressed.event
+    }
     claims = [*due.items(), ("", total_amount_due(order.held))]
-    claims.sort(key=lambda claim: (claim[0] not in here, bool(claim[0])))
+    claims.sort(key=lambda claim: (claim[0] not in same_event_ids, bool(claim[0])))
     shares = dict(in_turn(params.amount_minor, claims))
     return {registration_id: shares.get(registration_id, 0) for registration_id in due}
 
@@ -451,19 +460,19 @@ def _share_command(
 ) -> RecordPayment | RecordRefund | ReversePayment:
     """The command for one registration's share. The shares of a payment have the same payment id. Another
     holder gets a mail if they get money, and what they owe themselves is not waived."""
-    whose, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
+    target, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
         payer = context.progress.payers.get(registration.id, UNSET)
         charges = registration.account.charges if payer and registration.account else ()
         waives = params.accept_less and all(charge.order == payer for charge in charges)
         return RecordPayment(
-            *whose, amount_minor, params.reference, params.source, waives or UNSET,
+            *target, amount_minor, params.reference, params.source, waives or UNSET,
             moved=(is_shared and not (payer and amount_minor)) or UNSET, day=params.day or UNSET,
             payment=payment_id(params.identity or context.id), payer=payer, device=params.device,
         )  # fmt: skip
     if params.undo:
         return ReversePayment(
-            *whose,
+            *target,
             -amount_minor,
             params.source,
             params.reference,
@@ -472,7 +481,7 @@ def _share_command(
             device=params.device,
         )
     return RecordRefund(
-        *whose, -amount_minor, params.source, params.reference,
+        *target, -amount_minor, params.source, params.reference,
         accept_less=params.accept_less, day=params.day, announced=bool(context.progress.one_refund_mail),
     )  # fmt: skip
 
@@ -542,8 +551,10 @@ def _never_paid_minor(booked: BookedOccurrence) -> tuple[int, int]:
 
 
 def _refund_limits_minor(booked: BookedOccurrence) -> tuple[int, int]:
-    """What can be refunded of the money that pays for nothing, and in all. While a refund is being sent, no
-    other money can be."""
+    """Return the unallocated money and the maximum refund.
+
+    While a refund is being sent, only unallocated money can be refunded.
+    """
     statement = booked.statement
     free_minor = statement.owed_minor + statement.undecided_minor
     return free_minor, free_minor if statement.sending_minor else statement.paid_minor

@@ -1,5 +1,6 @@
-"""Tells a sold-out occurrence from one whose last seats are held only provisionally: by bookings that still
-take their other occurrences, or are being released."""
+"""Distinguishes a sold-out occurrence from one whose last seats are only provisionally held by bookings
+(orders for several occurrences) that are still in progress or being released.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +32,11 @@ class SeatContention:
         self._counting: dict[str, asyncio.Task[Counter[str]]] = {}
 
     async def sold_out(self, tickets: Mapping[str, Sequence[str]], refused: str) -> list[str] | None:
-        """The events that have no room for their `tickets` (categories by event), after the event `refused`
-        had none. Empty if all have room now, and None while that depends on provisional holds."""
+        """Return the events without room for their `tickets` (ticket type keys by event), after `refused` was
+        full.
+
+        Return an empty list if all have room now, and None while that depends on provisional holds.
+        """
         views = [view for event in tickets if (view := await self._queries.event(event)) is not None]
         full = [
             view
@@ -55,8 +59,11 @@ class SeatContention:
         return await asyncio.shield(self._counting[event])
 
     async def _count(self, earlier: EventView) -> Counter[str]:
-        """The reads share no snapshot, so their order makes sure that no seat is missed: a hold in `view`
-        either existed before all holds were listed, or has arrived since `earlier`."""
+        """Count the free and provisionally held seats per pool.
+
+        The reads share no snapshot, so their order ensures that no seat is missed: a hold in `view` either
+        existed before the holds were listed, or has arrived since `earlier`.
+        """
         event = earlier.event
         holds = await self._booked(Filter(event.id, _HELD), -1)
         view = await self._queries.event(event.id) or earlier
@@ -79,11 +86,11 @@ def _free_seats(view: EventView) -> Counter[str]:
     return Counter({pool.key: pool.free for pool in view.pools})
 
 
-def _seats_by_pool(spec: EventSpec, categories: Sequence[str]) -> Counter[str]:
+def _seats_by_pool(spec: EventSpec, ticket_types: Sequence[str]) -> Counter[str]:
     return Counter(
-        pool for key in categories if (ticket_type := spec.category(key)) for pool in ticket_type.pools
+        pool for key in ticket_types if (ticket_type := spec.category(key)) for pool in ticket_type.pools
     )
 
 
-def _fits(spec: EventSpec, categories: Sequence[str], seats: Counter[str]) -> bool:
-    return all(seats[pool] >= count for pool, count in _seats_by_pool(spec, categories).items())
+def _fits(spec: EventSpec, ticket_types: Sequence[str], seats: Counter[str]) -> bool:
+    return all(seats[pool] >= count for pool, count in _seats_by_pool(spec, ticket_types).items())

@@ -191,9 +191,12 @@ class EmailSync:
         source: BuyerContact,
         person: Person,
     ) -> None:
-        """One mail lists the valid tickets. Without any, a link is mailed if the correction began there, or
-        if it leads to a refund."""
-        places = [
+        """Mail the new links.
+
+        One mail lists the valid tickets. Another registration gets a mail only if the correction began there
+        or a refund is due.
+        """
+        buyer_occurrences = [
             (
                 buyer,
                 BookedOccurrence(
@@ -202,15 +205,15 @@ class EmailSync:
             )
             for buyer in corrected
         ]
-        held = [occurrence for buyer, occurrence in places if buyer.is_holder]
+        held = [occurrence for buyer, occurrence in buyer_occurrences if buyer.is_holder]
         if any(occurrence.registration.id != source.registration.id for occurrence in held):
             await self._mails.notify_new_links(organizer, once, held)
-        summed = set[str]()
-        for buyer, occurrence in places:
+        covered_ids = set[str]()
+        for buyer, occurrence in buyer_occurrences:
             registration, spec = buyer.registration, occurrence.event.spec
             statement = order_statement(buyer.order, [(occurrence.event, registration)])
             has_own_mail = occurrence.is_active or registration.status is RegistrationStatus.UNVERIFIED
-            is_covered = buyer.is_holder and (has_own_mail or registration.id in summed)
+            is_covered = buyer.is_holder and (has_own_mail or registration.id in covered_ids)
             if is_covered or not (buyer is source or statement.refundable_minor):
                 continue
             sign = self._links.signer.link if buyer.is_holder else self._links.signer.order_link
@@ -231,7 +234,7 @@ class EmailSync:
                 order=buyer.order,
             )
             if buyer.is_holder:
-                summed.update(other.id for other, _ in await self._bookings.cancelled_with(registration))
+                covered_ids.update(other.id for other, _ in await self._bookings.cancelled_with(registration))
 
     async def _correct(
         self, context: _Context, buyer: BuyerContact, person: Person, email: str

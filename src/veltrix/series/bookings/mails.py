@@ -133,8 +133,8 @@ class BookingMails:
             occurrence = BookedOccurrence(
                 registration, (await self._event_cache.find(registration.event)).event
             )
-            is_told = registration.status is RegistrationStatus.EXPIRED and occurrence.statement.refunds
-            if not (registration.is_passed_on or is_told):
+            has_own_mail = registration.status is RegistrationStatus.EXPIRED and occurrence.statement.refunds
+            if not (registration.is_passed_on or has_own_mail):
                 booked.append((registration, occurrence.event.spec))
         if booked:
             booked.sort(key=lambda pair: pair[1].starts_ms())
@@ -249,7 +249,10 @@ class BookingMails:
     async def _payment_mail(
         self, booked: BookedRegistrations, fmt: Formatter, paid_minor: int, due_minor: int
     ) -> DirectMail:
-        """It names no cancelled days: the occurrences may have moved since."""
+        """Build the mail about a payment.
+
+        It omits the dates of a cancelled booking, which may have moved since.
+        """
         title = _titles(booked, fmt)
         is_cancelled = all(registration.status not in ACTIVE for registration, _ in booked)
         return BookingPaymentMail(
@@ -297,7 +300,10 @@ class BookingMails:
         )
 
     async def _confirmation_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
-        """Each date links to its own page, which stays valid if the first date is transferred."""
+        """Build the confirmation.
+
+        Each date links to its own page, which stays valid if the first date is transferred.
+        """
         (first, spec), occurrences = booked[0], await self._with_events(booked)
         due_minor, paid_minor = total_amount_due(occurrences), booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR

@@ -170,7 +170,9 @@ class BookingOperations:
         return await self._booking_out(record)
 
     async def check_same_request(self, booking: Booking, body: BookingBody) -> None:
-        """A booking keeps its key for as long as it exists. Raises `Problem` key_reused."""
+        """Raise `Problem` key_reused if the booking was created with the same idempotency key but another
+        body.
+        """
         hashes = (await self._event_cache.find(body.dates[0].event)).hashes
         if booking.request and booking.request != hashes.request(canonical_json(body)):
             raise Problem("key_reused")
@@ -245,7 +247,7 @@ class BookingOperations:
         result. Raises `Problem` overloaded if that still depends on provisional holds at `until_s`."""
         specs = {entry.event.id: entry.event.spec for entry in entries}
         tickets = {
-            date.event: [seat.category for seat in with_whole_groups(specs[date.event], date.seats)]
+            date.event: [ticket.category for ticket in with_whole_groups(specs[date.event], date.seats)]
             for date in body.dates
         }
         while refused := _retriable_event(record.value):
@@ -278,8 +280,11 @@ class BookingOperations:
     async def _wish_for_same_spots(
         self, entries: list[CachedEvent], envelopes: list[Envelope], begun: Record[Booking] | None
     ) -> None:
-        """Give the dates without a wish the best seats that are free on all dates, if there are enough. A
-        booking that has `begun` continues with the seats that it holds."""
+        """Request the best seats that are free on all dates, if there are enough, for dates without a seat
+        choice.
+
+        A booking that has `begun` continues with the seats that it holds.
+        """
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
         occupancy = await self._availability.common_occupancy([entry.event for entry in entries])
         pools = [

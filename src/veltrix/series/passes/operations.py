@@ -163,8 +163,11 @@ class PassOperations:
         """A date of the pass's series. Raises `Problem`."""
         _require_pass(subject)
         view = await self._queries.event(event) if is_id(EVENT, event) else None
-        own, other = subject.entry.event.spec.series, view and view.event.spec.series
-        if not (view and own and other and own.id == other.id) or event == subject.registration.event:
+        pass_series, event_series = subject.entry.event.spec.series, view and view.event.spec.series
+        if (
+            not (view and pass_series and event_series and pass_series.id == event_series.id)
+            or event == subject.registration.event
+        ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
         return view
 

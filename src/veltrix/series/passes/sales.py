@@ -207,7 +207,7 @@ class PassSaleOperations:
         return summary
 
     async def step(self, context: _Context) -> int | None:
-        """Create the event that sells passes, or add a category to the existing one."""
+        """Create the event that sells passes, or add a ticket type to the existing one."""
         params, organizer = context.params, context.organizer
         series = (await self._store.find(organizer, params.series)).value
         sale = await self._active_sale(series)
@@ -222,12 +222,12 @@ class PassSaleOperations:
             return None
         languages = await self._sync.languages(organizer, sale.spec.languages)
         settings = series.card_model or await self._sync.current_settings(organizer, series)
-        category = _pass_category(
+        ticket_type = _pass_category(
             series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
         )
-        if sale.spec.category(category["key"]) is None:
+        if sale.spec.category(ticket_type["key"]) is None:
             path = f"/v1/events/{sale.id}"
-            body = await self._sync.build_patch(sale, settings, settings, category)
+            body = await self._sync.build_patch(sale, settings, settings, ticket_type)
             await self._requests.send(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
         return None
 
@@ -267,14 +267,14 @@ class PassSaleOperations:
         self, series: Series, settings: PassSaleSettings, params: PassOfferParams, languages: Sequence[str]
     ) -> dict[str, Any]:
         now = f"{series_local_now(series, self._clock.now_ms()):{LOCAL_TIME_FORMAT}}"
-        categories = [_pass_category(series, settings, params, f"visits-{params.visits}", languages)]
-        return pass_sale_fields(settings, now, categories) | {
+        ticket_types = [_pass_category(series, settings, params, f"visits-{params.visits}", languages)]
+        return pass_sale_fields(settings, now, ticket_types) | {
             "slug": series.template["slug"],
             "description": pass_text("about", languages),
             "time_zone": series.zone,
             "starts_at": now,
             "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
-            "categories": categories,
+            "categories": ticket_types,
             "seats_per_registration": 1,
             "passing_on": False,
             "returning": False,

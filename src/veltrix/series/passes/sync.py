@@ -39,7 +39,10 @@ _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
 """How long the passes of a series without an end stay on sale."""
 _CODE_LISTS: Final = ("access_codes", "code_batches")
 _CODE_FIELDS: Final = ("code", "uses", "key", "count", "label")
-"""A discount and a period of validity are meant for one date, so a pass inherits neither."""
+"""The code fields that a pass inherits.
+
+Discounts and validity periods are meant for one date, and are omitted.
+"""
 _TAX_FIELDS: Final = ("price", "tax_percent", "tax_parts")
 
 
@@ -73,7 +76,9 @@ class PassSaleSync:
         self.job_kind = JobKind("series-card-likeness", PassSyncParams, NoProgress, self.step)
 
     async def languages(self, organizer: str, event_languages: Sequence[str] | None) -> tuple[str, ...]:
-        """The languages of generated texts. Only offered ones, because readers get any that a text has."""
+        """Return the languages for generated texts: only those offered, because readers can get any that a
+        text has.
+        """
         branding = await self._brandings.find(organizer)
         return written_languages(branding.languages, event_languages or ())
 
@@ -93,9 +98,9 @@ class PassSaleSync:
                 break
         last = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         tickets = {
-            category["key"]: {name: category[name] for name in _TAX_FIELDS}
-            for category in source["categories"]
-            if category.get("addon_to") is None and category.get("admits") != 0
+            ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
+            for ticket_type in source["categories"]
+            if ticket_type.get("addon_to") is None and ticket_type.get("admits") != 0
         }
         languages = await self.languages(organizer, source.get("languages"))
         settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last, on_sale)
@@ -155,12 +160,12 @@ class PassSaleSync:
         """The fields that change with the settings and with `added` kinds of passes, except those that the
         organizer has edited since the last sync."""
         current, starts = editable_fields(sale), sale.spec.starts_local
-        categories = [
-            *(_synced(category, old_settings, new_settings) for category in current["categories"]),
+        ticket_types = [
+            *(_synced(ticket_type, old_settings, new_settings) for ticket_type in current["categories"]),
             *added,
         ]
         old_fields = pass_sale_fields(old_settings, starts, current["categories"])
-        new_fields = pass_sale_fields(new_settings, starts, categories)
+        new_fields = pass_sale_fields(new_settings, starts, ticket_types)
         body = msgspec.convert(
             current | old_fields | {"form": current["form"] | old_fields["form"]}, EventIn, strict=False
         )
@@ -173,7 +178,7 @@ class PassSaleSync:
         }
         if "form" in patch:
             patch["form"] = patch["form"] | {"version": current["form"]["version"] + 1}
-        return patch if categories == list(current["categories"]) else patch | {"categories": categories}
+        return patch if ticket_types == list(current["categories"]) else patch | {"categories": ticket_types}
 
     async def _send_ignoring_refusal(
         self, context: _Context, method: str, path: str, body: object = None, series: OfSeries | None = None
@@ -187,10 +192,16 @@ class PassSaleSync:
 
 
 def pass_sale_fields(
-    settings: PassSaleSettings, starts_local: str, categories: Sequence[Mapping[str, Any]]
+    settings: PassSaleSettings, starts_local: str, ticket_types: Sequence[Mapping[str, Any]]
 ) -> dict[str, Any]:
-    """The inherited fields of an event that sells these categories from `starts_local` on, with its end."""
-    tickets = {category["key"]: category["card"]["ticket"] for category in categories if category["card"]}
+    """Return the inherited fields and the end of an event that sells these ticket types from
+    `starts_local` on.
+    """
+    tickets = {
+        ticket_type["key"]: ticket_type["card"]["ticket"]
+        for ticket_type in ticket_types
+        if ticket_type["card"]
+    }
     codes = {
         name: [
             code | {"categories": passes}
@@ -241,9 +252,12 @@ def _inherited_fields(occurrence: Mapping[str, Any], languages: Sequence[str]) -
 
 
 def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) -> None:
-    """A visit needs no code, so the pass needs the code of its ticket."""
+    """Copy an occurrence's access codes into `settings`.
+
+    Booking a visit needs no code, so buying the pass must.
+    """
     codes = [(name, code) for name in _CODE_LISTS for code in occurrence.get(name, ())]
-    locked = {category["key"] for category in occurrence["categories"] if category.get("needs_code")}
+    locked = {ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")}
     locked.update(key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets)
     settings.locked = sorted(locked)
     for name, code in codes:
@@ -263,22 +277,24 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
 
 
 def _synced(
-    category: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
+    ticket_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
-    """A pass category with its ticket's need for a code, and its VAT unless the organizer set other rates."""
-    ticket = (category["card"] or {}).get("ticket", "")
+    """Return a pass's ticket type with the updated code requirement and, unless the organizer set other
+    rates, VAT.
+    """
+    ticket = (ticket_type["card"] or {}).get("ticket", "")
     if (is_locked := ticket in new_settings.locked) != (ticket in old_settings.locked):
-        category = category | {"needs_code": is_locked}
+        ticket_type = ticket_type | {"needs_code": is_locked}
     old_ticket, new_ticket = old_settings.tickets.get(ticket), new_settings.tickets.get(ticket)
     if (
         old_ticket is None
         or new_ticket is None
         or old_ticket == new_ticket
-        or _tax_rates(old_ticket) != _tax_rates(category)
+        or _tax_rates(old_ticket) != _tax_rates(ticket_type)
     ):
-        return category
-    return category | pass_tax(new_ticket, category["price"]["amount_minor"])
+        return ticket_type
+    return ticket_type | pass_tax(new_ticket, ticket_type["price"]["amount_minor"])
 
 
-def _tax_rates(category: Mapping[str, Any]) -> set[float]:
-    return {category["tax_percent"], *(part["tax_percent"] for part in category["tax_parts"])}
+def _tax_rates(ticket_type: Mapping[str, Any]) -> set[float]:
+    return {ticket_type["tax_percent"], *(part["tax_percent"] for part in ticket_type["tax_parts"])}

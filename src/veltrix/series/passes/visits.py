@@ -247,16 +247,20 @@ class PassVisits:
     async def recover(
         self, organizer: str, visit_pass: Registration, tickets: Mapping[str, Registration]
     ) -> None:
-        """After a restore, store the used visits that only the ledger has. `tickets` are by visit id. The
-        next check returns a visit that has none."""
+        """After a restore, store the used visits that only the ledger has.
+
+        `tickets` are by visit id. A visit without a ticket is credited back at the next check.
+        """
         now_ms = self._clock.now_ms()
         for use in state_of(visit_pass).uses:
             ticket = tickets.get(use.id)
-            card = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
-            visit = Visit(card, visit_pass.event, use.event, use.starts_ms, "", stage=VisitStage.BOOKED)
+            pass_id = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
+            visit = Visit(pass_id, visit_pass.event, use.event, use.starts_ms, "", stage=VisitStage.BOOKED)
             visit.registration = "" if ticket is None else ticket.id
             await self.records.add(
-                self.records.new(organizer, use.id, visit, now_ms, event=use.event, about=card, due_ms=now_ms)
+                self.records.new(
+                    organizer, use.id, visit, now_ms, event=use.event, about=pass_id, due_ms=now_ms
+                )
             )
 
     async def used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
@@ -336,8 +340,10 @@ class PassVisits:
             del self._to_recheck[organizer, about]
 
     async def _settle(self, record: Record[Visit], visit: Visit) -> int:
-        """Deduct the visit and request the seat; return the visit if that is refused. Returns the next due
-        time, or 0."""
+        """Deduct the visit and request the seat, crediting the visit back after a refusal.
+
+        Return the next due time, or 0.
+        """
         soon_ms = self._clock.now_ms() + _RETRY_MS
         deduction = await self._deduct_visit(record)
         if deduction is None:
@@ -472,7 +478,10 @@ class PassVisits:
             _log.warning("visit_not_asked_for", event=envelope.event, reason=problem.code)
 
     async def _envelope_if_wanted(self, record: Record[Visit], occurrence: CachedEvent) -> Envelope | None:
-        """None if the pass has been cancelled or transferred since the request, or its holder erased."""
+        """Build the seat request.
+
+        Return None if the pass has since been cancelled or transferred, or its holder erased.
+        """
         visit = record.value
         visit_pass = await self._queries.registration(visit.card)
         if visit_pass is None or visit_pass.status not in ACTIVE or visit_pass.holder != visit.holder:
@@ -542,7 +551,10 @@ def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
 
 
 def _successor_id(ticket: Registration) -> str | None:
-    """Where a ticket went. It can only be rebooked if it does not name its visit."""
+    """Return the id of the registration that a ticket was transferred or rebooked to.
+
+    Only a ticket that does not name its visit can be rebooked.
+    """
     if ticket.seats[0].passed_on is True:
         return received_id(ticket.id, ticket.seats[0].number)
     return ticket.account.rebooked.to if ticket.account and ticket.account.rebooked else None

@@ -68,8 +68,11 @@ class RebookingParams(msgspec.Struct):
 
 
 class Departure(msgspec.Struct):
-    """How to leave the old registration while it has this `version`. The seats correspond one by one.
-    Without `old_seats`, it has left already."""
+    """The plan for leaving the old registration at this `version`.
+
+    `old_seats` and `new_seats` are corresponding ticket numbers; `old_seats` is empty if the departure has
+    already happened.
+    """
 
     version: int
     old_seats: tuple[int, ...]
@@ -129,16 +132,19 @@ class RebookingJob:
         return await self._join(context, progress.departure, new)
 
     async def _catch_up(self, context: _Context, old: Registration) -> bool:
-        """After a restore the log may be ahead of the job. Returns whether `old` has left for its event."""
+        """Update the progress if the log is ahead of the job, as after a restore.
+
+        Return whether `old` has already left for the target event.
+        """
         if old.account is UNSET or (handover := old.account.rebooked) is None:
             return False
         new = await self._replacements.load(handover.to)
         if new.event != context.params.to:
             return False
         is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
-        new_seats = tuple(ticket.number for ticket in _seats_by_ticket(new))
+        new_tickets = tuple(ticket.number for ticket in _seats_by_ticket(new))
         context.progress.new_registration = new.id
-        context.progress.departure = Departure(old.version, (), new_seats, is_paid)
+        context.progress.departure = Departure(old.version, (), new_tickets, is_paid)
         return True
 
     async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
@@ -165,25 +171,25 @@ class RebookingJob:
             raise
 
     async def _plan_departure(self, context: _Context, old: Registration, new: Registration) -> Departure:
-        """Raises `Problem` if the new registration does not have what the old one has now."""
-        old_seats, new_seats = _seats_by_ticket(old), _seats_by_ticket(new)
+        """Pair the old tickets with the new ones, or abort the job if they do not match."""
+        old_tickets, new_tickets = _seats_by_ticket(old), _seats_by_ticket(new)
         target = (await self._event_cache.latest(new.event)).event
         if (
             new.status not in SEATED
             or target.status is EventStatus.CANCELLED
-            or not all(ticket.has_place for ticket in new_seats)
-            or len(old_seats) != len(new_seats)
+            or not all(ticket.has_place for ticket in new_tickets)
+            or len(old_tickets) != len(new_tickets)
             or any(
-                target.spec.category(new_seat.category) not in all_steps(target.spec, old_seat.category)
-                for old_seat, new_seat in zip(old_seats, new_seats, strict=True)
+                target.spec.category(new_ticket.category) not in all_steps(target.spec, old_ticket.category)
+                for old_ticket, new_ticket in zip(old_tickets, new_tickets, strict=True)
             )
         ):
             await self._abort(context, new)
         event = (await self._event_cache.latest(old.event)).event
         return Departure(
             old.version,
-            tuple(ticket.number for ticket in old_seats),
-            tuple(ticket.number for ticket in new_seats),
+            tuple(ticket.number for ticket in old_tickets),
+            tuple(ticket.number for ticket in new_tickets),
             keeps_confirmation(event, old),
         )
 
@@ -208,7 +214,7 @@ class RebookingJob:
     async def _join(self, context: _Context, departure: Departure, new: Registration) -> int | None:
         organizer, progress, replacements = context.organizer, context.progress, self._replacements
         old = await replacements.load(context.params.registration)
-        assert old.account is not UNSET and old.account.rebooked is not None, "it has left"
+        assert old.account is not UNSET and old.account.rebooked is not None, "the departure was accepted"
         claim = await replacements.claim(organizer, old, RebookingRecord(new.event, job=context.id))
         await replacements.claims.change(claim, RebookingRecord(new.event, new.id, context.id))
         await replacements.add_to_booking(organizer, old, new)
@@ -248,7 +254,10 @@ class RebookingJob:
             await claims.remove(context.organizer, claim.id)
 
     async def _submit(self, context: _Context, new: Registration, command: Command, name: str) -> Decision:
-        """Raises `Problem` if the command is not decided yet, so that the step is retried."""
+        """Submit a command and return its decision.
+
+        Raises `Problem` while it is undecided, so that the step is retried.
+        """
         entry = await self._event_cache.latest(new.event)
         decided = await self._commands.submit_named(entry, command, ROUTE, f"{context.id}/{name}")
         if decided is None:
@@ -261,7 +270,7 @@ def has_joined(old: Registration, new: Registration) -> bool:
 
 
 def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) -> MovedDiscount:
-    """The same code has another hash at each date."""
+    """Return a ticket's discount for the target event, where the same access code has a different hash."""
     name = ticket.code
     if name and (code := find_code(source.event.spec, name)) and code.encrypted:
         name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
@@ -271,7 +280,7 @@ def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) ->
 def _seats_by_ticket(registration: Registration) -> list[Ticket]:
     """Each active ticket, followed by its add-ons."""
     return [
-        seat
+        item
         for ticket in registration.tickets()
-        for seat in (ticket, *addon_seats(registration, ticket.number))
+        for item in (ticket, *addon_seats(registration, ticket.number))
     ]

@@ -153,8 +153,10 @@ class Rebookings:
         return await self._ports.queries.registration(claim.value.registration)
 
     async def _rules_can_move(self, registration: Registration, event: str) -> bool:
-        """Without a journal, the tickets that remain after a transfer or have an arrangement cannot leave or
-        join this event."""
+        """Return whether the event's rules version can rebook the registration.
+
+        Transferred tickets and arrangements need the journal.
+        """
         if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
             return True
         return await self._has_journal(event)
@@ -165,8 +167,11 @@ class Rebookings:
     async def _policy_allows(
         self, view: EventView, event: Event, registration: Registration, *, by_staff: bool
     ) -> bool:
-        """Buyers move neither to a higher regular price, nor ahead of the sale, nor to a date whose sale was
-        stopped. Staff may, as far as the rules version can."""
+        """Return whether rebooking to this occurrence is permitted.
+
+        Buyers cannot move to a higher regular price, or to a date whose sale has not begun or was stopped.
+        Staff can, as far as the rules version supports it.
+        """
         spec, tickets, now_ms = view.event.spec, registration.active_seats(), self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
         has_any_step = keeps_prices and await self._gateway.has_rules(
@@ -177,7 +182,7 @@ class Rebookings:
         for ticket, key in zip(
             tickets, categories_at(view, (ticket.category for ticket in tickets)), strict=True
         ):
-            ticket_type, own = spec.category(key), event.spec.category(key)
+            ticket_type, old_ticket_type = spec.category(key), event.spec.category(key)
             assert ticket_type is not None, "the occurrence can take the seat"
             if key != ticket.category and not has_any_step:
                 return False
@@ -187,7 +192,10 @@ class Rebookings:
                 and ticket_type.price_minor != ticket.price_minor
             ):
                 return False
-            allowed_minor = max(ticket.price_minor + ticket.covered_minor, _regular_minor(own) if own else 0)
+            allowed_minor = max(
+                ticket.price_minor + ticket.covered_minor,
+                _regular_minor(old_ticket_type) if old_ticket_type else 0,
+            )
             if not by_staff and _regular_minor(ticket_type) > allowed_minor:
                 return False
         return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
@@ -330,13 +338,13 @@ def _may_rebook(
 
 
 def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
-    """The slots that all its timed tickets could have, on this date or another."""
+    """Return the time slots that are valid for all of the registration's timed tickets."""
     timed = {ticket.category for ticket in registration.tickets() if ticket.slot}
     return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
 
 
 def _can_take(view: EventView, registration: Registration, now_ms: int, entry: str) -> bool:
-    """Whether an occurrence is published and still to come, and has room for all seats."""
+    """Whether an occurrence is published and still to come, and has room for all tickets."""
     spec, tickets = view.event.spec, registration.active_seats()
     if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
         return False

@@ -66,7 +66,10 @@ _FULL_REFUND_PERCENT: Final = 100
 
 
 class Replacements:
-    """`claims` has one record for each rebooked registration, so that it cannot be rebooked twice."""
+    """Creates replacement registrations.
+
+    `claims` has one record per rebooked registration, which prevents rebooking it twice.
+    """
 
     def __init__(
         self,
@@ -251,7 +254,7 @@ def _payment_method(registration: Registration, target: EventSpec, now_ms: int) 
 def _request_body(
     registration: Registration, decrypted: PersonalData, person: Person, target: EventSpec
 ) -> RegisterBody:
-    """The same attendees, with the same tickets, answers and chosen prices."""
+    """Build a registration request with the same attendees, tickets, answers and chosen prices."""
     tickets, attendees, answers = [], dict(enumerate(person.attendees)), dict(enumerate(person.seat_answers))
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon is not UNSET:
